@@ -139,7 +139,8 @@ pub use identity::stamp::{
 pub use identity::*;
 pub use membership::discovery::is_probe_peer_id;
 pub use membership::formats::{
-    LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_MAX,
+    LOG_ACCESS_CONTROL_FLAG, LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_CONDITIONAL_APPENDS,
+    LOG_VERSION_EXPIRY, LOG_VERSION_MAX, combine_log_versions, log_version_number,
 };
 pub use membership::voters::{Reassignment, VotersRecord};
 pub use membership::{VoterChange, VoterChangeError};

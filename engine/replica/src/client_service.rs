@@ -45,6 +45,7 @@ mod reads;
 mod reassignments;
 mod refusals;
 mod rejection;
+mod renewals;
 mod replica_reads;
 mod retry_search;
 mod unknown_topics;
@@ -299,8 +300,11 @@ impl ClientService {
         }
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
         match request {
-            ApiRequest::Produce(request) => waiting.appends.handle_produce(cx, requester, request),
+            ApiRequest::Produce(request) if !request.is_renewal() => {
+                waiting.appends.handle_produce(cx, requester, request)
+            }
             _ if cx.is_authorization_stale(requester) => cx.close_connection(requester),
+            ApiRequest::Produce(request) => waiting.renewals.handle_renewal(cx, requester, request),
             request if confirmations::needs_leadership_confirmation(cx, request) => {
                 waiting
                     .confirmations
@@ -447,6 +451,10 @@ impl ClientService {
         {
             waiting.appends.on_commit(cx, high_watermark);
         }
+        let is_round_free = waiting.confirmations.needs_polling();
+        waiting.renewals.on_tick(cx, is_round_free);
+        let may_delete = !cx.broker.refuses_appends && !cx.broker.options.is_scratch_quorum;
+        cx.replica.advance_expiry(now, may_delete);
         serve_confirmed_requests(cx, waiting);
         waiting
             .key_reads

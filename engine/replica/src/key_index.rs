@@ -8,11 +8,13 @@
 //! its conditions.
 
 pub(crate) mod batch_keys;
+mod expiring;
 mod key_summary;
 mod log_parts;
 pub(crate) mod saved;
 
 use batch_keys::{BatchKeys, KeyChange, KeyHash};
+use expiring::{ExpiringValue, ExpiringValues};
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 pub(crate) use log_parts::SliceToScan;
@@ -53,6 +55,8 @@ pub(crate) struct KeyIndex {
     /// The parts of the log with live values. A value counts as live there until the change that
     /// overwrites or deletes it has left the undo log.
     log_part_index: LogPartIndex,
+    /// The values with a TTL header, including those from before expiry was switched on.
+    pub expiring: ExpiringValues,
 }
 
 impl KeyIndex {
@@ -66,6 +70,7 @@ impl KeyIndex {
             undo_log: VecDeque::new(),
             undo_log_start_offset: start,
             log_part_index: LogPartIndex::new(BASE_MEMORY_BUDGET_BYTES),
+            expiring: ExpiringValues::default(),
         }
     }
 
@@ -82,9 +87,9 @@ impl KeyIndex {
         self.key_count
     }
 
-    /// Returns the memory allocated for the hash tables and the summaries, in bytes.
+    /// Returns the memory allocated for the hash tables, the summaries and the TTLs, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.hash_table_bytes() + self.log_part_index.memory_bytes()
+        self.hash_table_bytes() + self.log_part_index.memory_bytes() + self.expiring.memory_bytes()
     }
 
     fn hash_table_bytes(&self) -> usize {
@@ -154,6 +159,7 @@ impl KeyIndex {
                 key,
                 offset_delta,
                 has_value,
+                ttl_ms,
                 ..
             } = *change;
             let offset = Offset(base.0 + i64::from(offset_delta));
@@ -168,6 +174,13 @@ impl KeyIndex {
                 previous_offset,
             });
             self.indexed_end_offset = Offset(offset.0 + 1);
+            if let Some(replaced) = previous_offset {
+                self.expiring.on_replaced(replaced);
+            }
+            if let Some(ttl_ms) = ttl_ms {
+                let value = ExpiringValue::new(batch.expiring_key(change), ttl_ms.get());
+                self.expiring.insert(offset, value);
+            }
             if has_value {
                 let stem = batch.key_prefix(change);
                 self.log_part_index
@@ -193,6 +206,7 @@ impl KeyIndex {
             self.undo_log_start_offset = self.undo_log_start_offset.max(undo.offset + 1);
             if let Some(replaced) = undo.previous_offset {
                 self.log_part_index.remove_value(replaced);
+                self.expiring.on_replacement_settled(replaced);
             }
         }
         self.log_part_index.enforce_memory_budget();
@@ -205,6 +219,10 @@ impl KeyIndex {
         while let Some(undo) = self.undo_log.pop_back_if(|undo| undo.offset >= end) {
             if let Some(undone) = self.set(undo.key, undo.previous_offset) {
                 self.log_part_index.remove_value(undone);
+                self.expiring.remove(undone);
+            }
+            if let Some(restored) = undo.previous_offset {
+                self.expiring.on_replacement_undone(restored);
             }
         }
         self.log_part_index.truncate(end);

@@ -30,6 +30,7 @@ mod committed;
 mod conditions;
 mod derived;
 mod epoch_checksums;
+mod expiry;
 mod fetches;
 mod full_disk;
 mod gap;
@@ -75,6 +76,8 @@ pub use cleanup_mutant::InjectedCleanupBug;
 pub use committed::CommittedRead;
 pub(crate) use conditions::AppendError;
 use derived::{LogDerivedState, REPLAY_BYTES_PER_ITERATION};
+pub use expiry::ExpiryCounts;
+pub(crate) use expiry::RefusedRenewals;
 use full_disk::ElectionStateWrite;
 pub use full_disk::FULL_DISK_RETRY_MS;
 pub use group_records::ConsumerGroupReport;
@@ -164,6 +167,9 @@ pub struct Replica {
     consumer_group_records_end: Offset,
     timestamp_search: times::TimestampSearchState,
     commit_ages: commit_ages::CommitAgeTracker,
+    expiry: expiry::Expiry,
+    /// The number of unflushed bytes above which the driver reads no client requests.
+    unflushed_bytes_max: usize,
     initial_condition_settings: Option<ConditionSettings>,
     /// Records that a read just found to be damaged. They are reported to the Raft core at the end
     /// of the iteration.
@@ -236,6 +242,8 @@ impl Replica {
             consumer_group_records_end: Offset(0),
             timestamp_search: times::TimestampSearchState::default(),
             commit_ages: commit_ages::CommitAgeTracker::default(),
+            expiry: expiry::Expiry::default(),
+            unflushed_bytes_max: usize::MAX,
             initial_condition_settings: options.initial_condition_settings,
             damaged_records: None,
             is_replication_only: false,
@@ -286,6 +294,20 @@ impl Replica {
         self.log_tail.unflushed_bytes()
     }
 
+    /// Sets the limit for [`Self::is_backpressured`]. By default there is none.
+    #[doc(hidden)]
+    pub fn set_unflushed_bytes_max(&mut self, bytes: usize) {
+        self.unflushed_bytes_max = bytes;
+    }
+
+    /// Returns whether the driver must pause client requests because too many bytes are unflushed.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_backpressured(&self) -> bool {
+        self.unflushed_bytes() > self.unflushed_bytes_max
+    }
+
     /// Returns an empty vector for a response's records, reusing an allocation if possible.
     pub(crate) fn recycled_record_buffer(&mut self) -> Vec<Bytes> {
         self.log_tail.take_pooled_vector()
@@ -321,6 +343,7 @@ impl Replica {
             self.derived.key_indexer.next_deadline(),
             self.key_index_save_deadline(),
             self.commit_ages.deadline(),
+            self.expiry.next_step_at,
             self.snapshot_maintenance_deadline(),
             self.cleanup_deadline(),
             self.scrub_or_repair_deadline(),

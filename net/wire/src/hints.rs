@@ -38,6 +38,7 @@ pub fn is_committed_rejection(response: &ProduceResponse) -> bool {
 pub const EXTENDED_DEDUP_WINDOW_MARKER: i64 = -2;
 
 const MERGE_APPENDS_HINT_NAME: &str = "quorate.merge";
+const TTL_HINT_NAME: &str = "quorate.ttl";
 const COMMITTED_OFFSET_HINT_PREFIX: &str = "quorate.committed@";
 const RUNNING_MS_HINT_PREFIX: &str = "quorate.running@";
 const CLOSE_REASON_HINT_PREFIX: &str = "quorate.notice@";
@@ -47,6 +48,8 @@ const CLOSE_REASON_HINT_PREFIX: &str = "quorate.notice@";
 pub struct ClientHints {
     /// Whether unrelated appends may share a batch, because the log has no state machine.
     pub may_merge_appends: bool,
+    /// Whether the node honours or refuses a TTL header. Releases up to 0.7.0 ignore the header.
+    pub checks_ttls: bool,
     /// A committed offset, or 0 if the client may not know one. It is set if the node checks
     /// floors.
     pub committed_offset: Option<Offset>,
@@ -68,6 +71,7 @@ impl ClientHints {
         let names = [
             self.may_merge_appends
                 .then(|| MERGE_APPENDS_HINT_NAME.to_owned()),
+            self.checks_ttls.then(|| TTL_HINT_NAME.to_owned()),
             self.committed_offset
                 .map(|offset| format!("{COMMITTED_OFFSET_HINT_PREFIX}{offset}")),
             (self.running_ms).map(|ms| format!("{RUNNING_MS_HINT_PREFIX}{ms}")),
@@ -90,6 +94,7 @@ impl ClientHints {
         };
         Self {
             may_merge_appends: value(MERGE_APPENDS_HINT_NAME) == Some(""),
+            checks_ttls: value(TTL_HINT_NAME) == Some(""),
             committed_offset: value(COMMITTED_OFFSET_HINT_PREFIX)
                 .and_then(|text| text.parse().ok()),
             running_ms: value(RUNNING_MS_HINT_PREFIX).and_then(|text| text.parse().ok()),

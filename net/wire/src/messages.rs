@@ -54,6 +54,8 @@ pub mod offset_for_leader_epoch;
 pub mod produce;
 pub mod propose;
 pub mod remove_raft_voter;
+#[doc(hidden)]
+pub mod renewal;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 #[doc(hidden)]

@@ -1,17 +1,25 @@
-//! Which conditions a log serves, as a control record of type 10002. It needs log version 2.
+//! Which conditions a log serves and whether its keys expire, as a control record of type 10002. It
+//! needs log version 2, or 4 with expiry.
 //!
 //! | bytes | field of the value |
 //! |---|---|
 //! | 2 | version, 0 |
-//! | 1 | `conditions`: 0 off, 1 end, 2 on |
+//! | 1 | `conditions`: 0 off, 1 end, 2 on. With `expiry=on`, 128 is added |
 //! | 8 | `conditions.keys.max` |
+//! | 8 | `expiry.start.offset`, only with `expiry=on` |
 
 use crate::control::{control_batch, first_control_record_value};
 use crate::policy::{PolicyError, parse_numeric_setting};
 use bytes::{Buf, BufMut};
-use quorate_raft::{Epoch, Offset};
+use quorate_raft::{Epoch, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_EXPIRY, Offset};
 
 const CONDITION_SETTINGS_RECORD_TYPE: i16 = 10_002;
+
+/// The bit in the first encoded byte that says that keys expire.
+pub(crate) const EXPIRY_FLAG: u8 = 0x80;
+
+/// The setting that reports [`ConditionSettings::expiry_start`]. Only backups set it.
+const EXPIRY_START_SETTING: &str = "expiry.start.offset";
 
 /// The level of support for conditional appends, as chosen by the `conditions` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,13 +37,16 @@ const SUPPORT_LEVEL_NAMES: [(ConditionSupport, &str); 3] = [
     (ConditionSupport::On, "on"),
 ];
 
-/// A log's settings for conditional appends and reads by key.
+/// A log's settings for conditional appends, reads by key and expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct ConditionSettings {
     pub support_level: ConditionSupport,
     /// The maximum number of live (not deleted) keys in the log.
     pub live_keys_max: i64,
+    /// The offset from which records can have a TTL, or `None` if expiry is off. A TTL header
+    /// before it has no effect. The leader fills in the offset when it appends the switch.
+    pub expiry_start: Option<Offset>,
 }
 
 impl Default for ConditionSettings {
@@ -43,17 +54,18 @@ impl Default for ConditionSettings {
         Self {
             support_level: ConditionSupport::Off,
             live_keys_max: 16_000_000,
+            expiry_start: None,
         }
     }
 }
 
 impl ConditionSettings {
-    pub const SETTING_NAMES: [&str; 2] = ["conditions", "conditions.keys.max"];
+    pub const SETTING_NAMES: [&str; 3] = ["conditions", "conditions.keys.max", "expiry"];
 
     /// Changes one setting, like [`CleanupPolicy::set`](crate::CleanupPolicy::set).
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
         let value = value.map(str::trim);
-        let [conditions, keys_max] = Self::SETTING_NAMES;
+        let [conditions, keys_max, expiry] = Self::SETTING_NAMES;
         if name.trim() == conditions {
             let text = value.unwrap_or("off");
             let known = SUPPORT_LEVEL_NAMES
@@ -68,6 +80,21 @@ impl ConditionSettings {
         } else if name.trim() == keys_max {
             self.live_keys_max =
                 parse_numeric_setting(keys_max, value, 0, Self::default().live_keys_max)?;
+        } else if name.trim() == expiry {
+            self.expiry_start = match value.unwrap_or("off") {
+                text if text.eq_ignore_ascii_case("on") => self.expiry_start.or(Some(Offset(0))),
+                text if text.eq_ignore_ascii_case("off") => None,
+                text => {
+                    return Err(PolicyError::InvalidValue {
+                        name: expiry,
+                        value: text.to_owned(),
+                        allowed: "on or off",
+                    });
+                }
+            };
+        } else if name == EXPIRY_START_SETTING {
+            let start = parse_numeric_setting(EXPIRY_START_SETTING, value, 0, 0)?;
+            self.expiry_start = Some(Offset(start));
         } else {
             return Err(PolicyError::UnknownSetting {
                 name: name.to_owned(),
@@ -76,11 +103,21 @@ impl ConditionSettings {
         Ok(())
     }
 
-    /// Returns the settings and their values.
+    /// Returns the log version that a record with these settings needs.
     #[must_use]
-    pub fn to_name_value_pairs(&self) -> [(&'static str, String); 2] {
-        let [conditions, keys_max] = Self::SETTING_NAMES;
-        [
+    pub fn required_log_version(self) -> u8 {
+        match self.expiry_start {
+            Some(_) => LOG_VERSION_EXPIRY,
+            None => LOG_VERSION_CONDITIONAL_APPENDS,
+        }
+    }
+
+    /// Returns the settings and their values. With expiry, its start offset comes last.
+    #[must_use]
+    pub fn to_name_value_pairs(&self) -> Vec<(&'static str, String)> {
+        let [conditions, keys_max, expiry] = Self::SETTING_NAMES;
+        let expiry_value = self.expiry_start.map_or("off", |_| "on");
+        let mut pairs = vec![
             (
                 conditions,
                 SUPPORT_LEVEL_NAMES[self.support_level as usize]
@@ -88,7 +125,13 @@ impl ConditionSettings {
                     .to_owned(),
             ),
             (keys_max, self.live_keys_max.to_string()),
-        ]
+            (expiry, expiry_value.to_owned()),
+        ];
+        pairs.extend(
+            self.expiry_start
+                .map(|start| (EXPIRY_START_SETTING, start.0.to_string())),
+        );
+        pairs
     }
 
     /// Builds the control batch for these settings, with no offset assigned yet.
@@ -114,17 +157,25 @@ impl ConditionSettings {
     }
 
     pub fn encode_into(&self, out: &mut Vec<u8>) {
-        out.put_u8(self.support_level as u8);
+        out.put_u8(self.support_level as u8 | self.expiry_start.map_or(0, |_| EXPIRY_FLAG));
         out.put_i64(self.live_keys_max);
+        if let Some(start) = self.expiry_start {
+            out.put_i64(start.0);
+        }
     }
 
     pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
+        let first = rest.try_get_u8().ok()?;
         let support_level = SUPPORT_LEVEL_NAMES
-            .get(usize::from(rest.try_get_u8().ok()?))?
+            .get(usize::from(first & !EXPIRY_FLAG))?
             .0;
         Some(Self {
             support_level,
             live_keys_max: rest.try_get_i64().ok()?,
+            expiry_start: match first & EXPIRY_FLAG {
+                0 => None,
+                _ => Some(Offset(rest.try_get_i64().ok()?)),
+            },
         })
     }
 }

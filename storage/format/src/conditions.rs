@@ -182,7 +182,7 @@ fn split_at_separator(value: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
     Some((&value[..at], &value[at + 1..]))
 }
 
-fn parse_decimal<T: str::FromStr>(text: &[u8]) -> Option<T> {
+pub(crate) fn parse_decimal<T: str::FromStr>(text: &[u8]) -> Option<T> {
     text.first().filter(|first| first.is_ascii_digit())?;
     str::from_utf8(text).ok()?.parse().ok()
 }

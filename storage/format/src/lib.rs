@@ -36,6 +36,7 @@ mod refusal;
 mod retained;
 mod snapshot;
 mod stored_states;
+mod ttl;
 mod varint;
 mod voter_holders;
 mod voters;
@@ -119,6 +120,7 @@ pub use stored_states::{
     ACCESS_TABLES_SECTION_TAG, CONDITIONS_SECTION_TAG, join_derived_state_sections,
     split_derived_state_sections,
 };
+pub use ttl::{EXPIRY_OFF_MESSAGE, TTL_HEADER, TTL_RANGE_MS, parse_ttl, resembles_ttl_header};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 

@@ -7,11 +7,14 @@
 //! The content is one line of JSON: `{"version":0,"log_id":"<base64url of 16 bytes>"}`. A release
 //! refuses log versions that it does not know. From version 1 on, the voter set is stored in the
 //! log unless the file has `"fixed_voters":true`. That flag exists because a voter stores a version
-//! before the leader switches to it.
+//! before the leader switches to it. From version 4 on, `"access_control":true` says that the log
+//! may store users and ACL rules, which version 3 says by itself.
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
 use crate::{FileFormatError, malformed_file_error};
-use quorate_raft::LOG_VERSION_MAX;
+use quorate_raft::{
+    LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_MAX, combine_log_versions, log_version_number,
+};
 use serde::{Deserialize, Serialize};
 
 /// A random ID that identifies one replica's copy of the log.
@@ -24,6 +27,8 @@ struct Json {
     log_id: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     fixed_voters: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    access_control: bool,
 }
 
 /// The decoded content of the `quorate-log` file.
@@ -75,8 +80,10 @@ pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
 impl LogFormat {
     #[doc(hidden)]
     pub fn encode(self) -> Vec<u8> {
+        let number = log_version_number(self.version);
         let json = Json {
-            version: self.version.into(),
+            version: number.into(),
+            access_control: number != self.version,
             log_id: encode_uuid(self.identity.0),
             fixed_voters: self.version > 0 && !self.stores_voter_set,
         };
@@ -90,7 +97,10 @@ impl LogFormat {
             serde_json::from_slice(bytes).map_err(|e| malformed_file_error(e.to_string()))?;
         let version = u8::try_from(json.version).ok();
         let version = version.filter(|version| *version <= LOG_VERSION_MAX);
-        let version = version.ok_or(FileFormatError::Version(json.version))?;
+        let mut version = version.ok_or(FileFormatError::Version(json.version))?;
+        if json.access_control {
+            version = combine_log_versions(version, LOG_VERSION_ACCESS_CONTROL);
+        }
         let invalid =
             || malformed_file_error(format!("log_id '{}' is not a valid id", json.log_id));
         Ok(Self {

@@ -3,6 +3,7 @@
 
 use crate::batch::BatchHeader;
 use crate::conditions::{CONDITION_HEADER_PREFIX, TYPO_CHECK_NAME_BYTES_MAX, is_condition_header};
+use crate::ttl::resembles_ttl_header;
 use crate::varint::read_zigzag_i64;
 use std::io::{BufRead, ErrorKind};
 
@@ -136,7 +137,7 @@ fn check_record(
             let mut start = [0; TYPO_CHECK_NAME_BYTES_MAX + 1];
             let start = &mut start[..length.min(TYPO_CHECK_NAME_BYTES_MAX as u64 + 1) as usize];
             source.fill(start, "a header key is truncated")?;
-            has_conditions |= is_condition_header(start);
+            has_conditions |= is_condition_header(start) || resembles_ttl_header(start);
             length -= start.len() as u64;
         }
         skip_within_record(source, length, end, "a header key is truncated")?;

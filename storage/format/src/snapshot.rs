@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | 10000 | 8, 4 | end offset (exclusive), epoch of the last record |
 //! | | 8 | first offset that consumers can ask for |
-//! | 10001 | | id of the cluster, UTF-8, after one byte 255 for log version 2 and two for 3 |
+//! | 10001 | | id of the cluster, UTF-8, after one byte 255 for each log version above 1 |
 //! | 10002 | | producers and offsets of consumer groups, the first part of `stored_states.rs` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
 //! | 10004 | | members of consumer groups and the end of the data, the second part |
@@ -39,8 +39,7 @@ use crate::machine::StateImageMetadata;
 use crate::policy::CleanupPolicy;
 use crate::record::records;
 use crate::stored_states::{
-    ACCESS_TABLES_SECTION_TAG, CONDITIONS_SECTION_TAG, join_derived_state_sections,
-    split_derived_state_sections,
+    join_derived_state_sections, log_versions_needed_for, split_derived_state_sections,
 };
 use crate::varint::{put_unsigned, read_unsigned};
 use crate::voters::{
@@ -70,8 +69,8 @@ const CHECKSUMS_TAG: u64 = 10_070;
 const FOOTER_SIZE_TAG: u64 = 10_071;
 
 /// Invalid UTF-8 bytes that are prefixed to the cluster ID in a snapshot. They make older releases
-/// reject the snapshot, instead of silently dropping its conditional-append settings or users.
-const DOWNGRADE_GUARD_PREFIX: [u8; 2] = [255; 2];
+/// reject the snapshot, instead of silently dropping its settings for keys or its users.
+const DOWNGRADE_GUARD_PREFIX: [u8; 3] = [255; 3];
 
 /// The metadata in a snapshot's first batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -200,11 +199,7 @@ pub fn encode_snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> 
         .map(split_derived_state_sections)
         .unzip();
     let id = header.cluster_id.as_deref().map(str::as_bytes);
-    let barrier = match members.flatten().and_then(<[u8]>::first) {
-        Some(&ACCESS_TABLES_SECTION_TAG) => &DOWNGRADE_GUARD_PREFIX[..],
-        Some(&CONDITIONS_SECTION_TAG) => &DOWNGRADE_GUARD_PREFIX[..1],
-        _ => &[],
-    };
+    let barrier = &DOWNGRADE_GUARD_PREFIX[..members.flatten().map_or(0, log_versions_needed_for)];
     if id.is_some() || !barrier.is_empty() {
         put(CLUSTER_ID_TAG, &[barrier, id.unwrap_or_default()].concat());
     }
@@ -346,7 +341,7 @@ impl SnapshotHeader {
                 LOG_RANGE_TAG => header.log_range = Some(decode_log_range(field)?),
                 CLUSTER_ID_TAG => {
                     let mut ids =
-                        [2, 1].map(|count| field.strip_prefix(&DOWNGRADE_GUARD_PREFIX[..count]));
+                        [3, 2, 1].map(|count| field.strip_prefix(&DOWNGRADE_GUARD_PREFIX[..count]));
                     let id = ids.iter_mut().find_map(Option::take).unwrap_or(field);
                     if !id.is_empty() || field.is_empty() {
                         header.cluster_id = Some(str::from_utf8(id).ok()?.to_owned());

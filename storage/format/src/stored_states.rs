@@ -9,6 +9,7 @@
 //! the second part, then the first one. That begins with a checksum and the version 0
 //! ```
 
+use crate::condition_settings::EXPIRY_FLAG;
 use crate::crc::crc32c;
 use bytes::{Buf, BufMut};
 
@@ -53,4 +54,19 @@ pub fn split_derived_state_sections(content: &[u8]) -> (&[u8], Option<&[u8]>) {
         Some((first, Some(second)))
     };
     split().unwrap_or((content, None))
+}
+
+/// Returns how many log versions after version 1 a reader needs for the second part of a state.
+pub(crate) fn log_versions_needed_for(mut second: &[u8]) -> usize {
+    let mut count = 0;
+    if let Some(mut tables) = second.strip_prefix(&[ACCESS_TABLES_SECTION_TAG]) {
+        let length = tables.try_get_u32().unwrap_or_default();
+        second = tables.get(length as usize..).unwrap_or_default();
+        count = 2;
+    }
+    match second {
+        [CONDITIONS_SECTION_TAG, first, ..] if first & EXPIRY_FLAG != 0 => 3,
+        [CONDITIONS_SECTION_TAG, ..] => count.max(1),
+        _ => count,
+    }
 }

@@ -16,7 +16,7 @@ use quorate_format::{
     BatchHeader, ConditionSettings, RefusedBatchRecord, access_edits_in_batch,
     clears_group_memberships, decode_group_members_batch, group_offset_in,
 };
-use quorate_raft::{Instant, LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_CONDITIONAL_APPENDS, Offset};
+use quorate_raft::{Instant, LOG_VERSION_ACCESS_CONTROL, Offset, combine_log_versions};
 use std::sync::{Arc, LazyLock};
 pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
 pub use stored::StateAt;
@@ -80,11 +80,12 @@ impl DerivedState {
     #[doc(hidden)]
     #[must_use]
     pub fn required_log_version(&self) -> u8 {
+        let version = self
+            .condition_settings
+            .map_or(0, ConditionSettings::required_log_version);
         match self.access_tables {
-            Some(_) => LOG_VERSION_ACCESS_CONTROL,
-            None => self
-                .condition_settings
-                .map_or(0, |_| LOG_VERSION_CONDITIONAL_APPENDS),
+            Some(_) => combine_log_versions(version, LOG_VERSION_ACCESS_CONTROL),
+            None => version,
         }
     }
 

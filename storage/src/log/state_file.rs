@@ -21,8 +21,8 @@ use std::path::Path;
 pub(crate) const PARTITION_METADATA_FILE_NAME: &str = "partition.metadata";
 pub(crate) const LOG_IDENTITY_FILE_NAME: &str = "quorate-log";
 /// The supported `quorate-log` versions, for error messages.
-const SUPPORTED_LOG_VERSIONS: &str = "0 to 3";
-const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 3, "correct LOG_VERSIONS");
+const SUPPORTED_LOG_VERSIONS: &str = "0 to 4";
+const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 4, "correct LOG_VERSIONS");
 pub(crate) const PRODUCERS_FILE_NAME: &str = "quorate-producers";
 
 /// The maximum size of a state file, enough for 30 million epochs: an election every second for a
@@ -289,7 +289,7 @@ pub(crate) fn declare_voter_set_in_log<D: Disk>(
 /// refuse the log.
 pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> io::Result<()> {
     update_log_format_file(disk, dir, |format| LogFormat {
-        version: format.version.max(version),
+        version: quorate_raft::combine_log_versions(format.version, version),
         ..format
     })
 }

@@ -298,9 +298,8 @@ fn describe_control_batch(bytes: &[u8]) -> Vec<String> {
         return vec![line];
     }
     if let Some(settings) = ConditionSettings::from_control_batch(bytes) {
-        let settings = settings
-            .to_name_value_pairs()
-            .map(|(name, value)| format!("{name}={value}"));
+        let pairs = settings.to_name_value_pairs().into_iter();
+        let settings = Vec::from_iter(pairs.map(|(name, value)| format!("{name}={value}")));
         return vec![format!("CONDITION_SETTINGS {}", settings.join(" "))];
     }
     if let Some(refusal) = RefusedBatchRecord::from_control_batch(bytes) {
@@ -447,7 +446,7 @@ mod tests {
     fn dump_labels_settings_refusal_and_no_op_control_records() {
         assert_eq!(
             describe_control_batch(&ConditionSettings::default().to_control_batch(0)),
-            ["CONDITION_SETTINGS conditions=off conditions.keys.max=16000000"]
+            ["CONDITION_SETTINGS conditions=off conditions.keys.max=16000000 expiry=off"]
         );
         let refusal = RefusedBatchRecord {
             producer_id: 7,

@@ -166,7 +166,6 @@ pub struct RaftLoop {
     background_jobs: Background,
     stop_request: StopRequest,
     wait_strategy: WaitKind,
-    unflushed_bytes_max: usize,
     external_load: speed::ExternalLoad,
     telemetry: Observer,
     peer_problems: PeerProblemTracker,
@@ -198,6 +197,8 @@ impl RaftLoop {
     ) -> Self {
         let mut quorum_member = Member::new(parts.replica, parts.client_service);
         quorum_member.enable_write_group_hold();
+        let replica = &mut quorum_member.replica;
+        replica.set_unflushed_bytes_max(parts.unflushed_bytes_max);
         Self {
             ring: parts.ring,
             clock: parts.clock,
@@ -216,7 +217,6 @@ impl RaftLoop {
             background_jobs: parts.background,
             stop_request: parts.stop,
             wait_strategy: parts.wait,
-            unflushed_bytes_max: parts.unflushed_bytes_max,
             external_load: speed::ExternalLoad::default(),
             telemetry: parts.observer,
             peer_problems: PeerProblemTracker::new(parts.problems),
@@ -350,7 +350,7 @@ impl RaftLoop {
 
     /// Returns whether client requests are paused because too many bytes are unflushed.
     fn is_backpressured(&self) -> bool {
-        self.quorum_member.replica.unflushed_bytes() > self.unflushed_bytes_max
+        self.quorum_member.replica.is_backpressured()
     }
 
     /// Records a fatal error and starts shutting down.

@@ -47,6 +47,33 @@ pub(super) fn write_key_index_metrics(page: &mut Exposition, keys: KeyIndexStats
         help,
         keys.build_percent.unwrap_or(100),
     );
+    let help = "Live keys that have a TTL.";
+    page.write_single_metric(
+        "quorate_expiring_keys",
+        MetricType::Gauge,
+        help,
+        keys.expiring_key_count,
+    );
+    let counts = keys.expiry_counts;
+    for (name, help, count) in [
+        (
+            "quorate_expired_keys_total",
+            "Keys that this node has deleted after their TTL.",
+            counts.expired_keys,
+        ),
+        (
+            "quorate_renewals_total",
+            "Keys that this node has renewed.",
+            counts.renewals,
+        ),
+        (
+            "quorate_renewals_refused_total",
+            "Keys that this node has refused to renew.",
+            counts.refused_renewals,
+        ),
+    ] {
+        page.write_single_metric(name, MetricType::Counter, help, count);
+    }
 }
 
 pub(super) fn write_snapshot_metrics(page: &mut Exposition, status: &NodeStatus) {

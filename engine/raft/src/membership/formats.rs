@@ -30,9 +30,46 @@ pub const LOG_VERSION_CONDITIONAL_APPENDS: u8 = 2;
 #[doc(hidden)]
 pub const LOG_VERSION_ACCESS_CONTROL: u8 = 3;
 
+/// The log version in which keys expire.
+#[doc(hidden)]
+pub const LOG_VERSION_EXPIRY: u8 = 4;
+
 /// The highest log version that this release reads.
 #[doc(hidden)]
-pub const LOG_VERSION_MAX: u8 = LOG_VERSION_ACCESS_CONTROL;
+pub const LOG_VERSION_MAX: u8 = LOG_VERSION_EXPIRY;
+
+/// A bit that is set in a version above 3 if the log may store users and ACL rules.
+///
+/// A node that has stored version 3 no longer trusts its security files. A quorum can use a later
+/// version without having moved its users, so the version alone cannot say that. The bit is the
+/// highest in use, so a stored or requested version still only rises.
+#[doc(hidden)]
+pub const LOG_ACCESS_CONTROL_FLAG: u8 = 0x40;
+
+/// Returns the version that a release must read to open a log of `version`, which may have a flag.
+#[doc(hidden)]
+#[must_use]
+pub fn log_version_number(version: u8) -> u8 {
+    version & !LOG_ACCESS_CONTROL_FLAG
+}
+
+fn allows_access_records(version: u8) -> bool {
+    version == LOG_VERSION_ACCESS_CONTROL || version & LOG_ACCESS_CONTROL_FLAG != 0
+}
+
+/// Returns the lowest log version that allows the records of both versions.
+#[doc(hidden)]
+#[must_use]
+pub fn combine_log_versions(first: u8, second: u8) -> u8 {
+    let number = log_version_number(first).max(log_version_number(second));
+    let needs_flag = number > LOG_VERSION_ACCESS_CONTROL
+        && (allows_access_records(first) || allows_access_records(second));
+    if needs_flag {
+        number | LOG_ACCESS_CONTROL_FLAG
+    } else {
+        number
+    }
+}
 
 /// The highest log version that Kafka nodes can read. They do not persist a version.
 const KAFKA_LOG_VERSION_MAX: u8 = LOG_VERSION_DYNAMIC_VOTERS;
@@ -87,9 +124,18 @@ impl Raft {
         out: &mut Outputs,
     ) -> Result<(), VoterChangeError> {
         self.check_voter_change_allowed()?;
-        if self.log_version_in_use() >= version {
+        let in_use = self.log_version_in_use();
+        if combine_log_versions(in_use, version) == in_use {
             return Ok(());
         }
+        // The voters may have stored more than the log uses, and must not forget that.
+        let versions = &self.log_versions;
+        let version = match version {
+            ..LOG_VERSION_ACCESS_CONTROL => version,
+            _ => [in_use, versions.stored_version, versions.requested_version]
+                .into_iter()
+                .fold(version, combine_log_versions),
+        };
         self.negotiate_log_version(now, version, &[], out)
             .map_err(VoterChangeError::Unsupported)
     }
@@ -123,29 +169,33 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn all_voters_support_retry_lookup(&self) -> bool {
+        self.have_all_voters_reported(|stamp| stamp.supports_retry_offset_lookup)
+    }
+
+    /// Returns whether this replica leads, and every other voter has reported that it can read log
+    /// `version`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_all_voters_read(&self, version: u8) -> bool {
+        let can_read = |stamp: SenderMetadata| stamp.readable_log_version >= version;
+        self.log_versions.readable_version >= version && self.have_all_voters_reported(can_read)
+    }
+
+    fn have_all_voters_reported(&self, has: impl Fn(SenderMetadata) -> bool) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         let mut voters = leader.voters.values();
-        voters.all(|voter| {
-            voter
-                .sender_metadata
-                .is_some_and(|stamp| stamp.supports_retry_offset_lookup)
-        })
+        voters.all(|voter| voter.sender_metadata.is_some_and(&has))
     }
 
-    /// Returns whether the quorum may have switched to log `version`, even if the local log has no
-    /// such records yet.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// Returns whether the quorum may have moved its users and ACL rules into the log, even if the
+    /// local log has no such records yet.
     #[doc(hidden)]
     #[must_use]
-    pub fn may_be_using_log_version(&self, version: u8) -> bool {
-        self.log_versions
-            .stored_version
-            .max(self.log_versions.highest_peer_version)
-            >= version
+    pub fn may_have_access_records(&self) -> bool {
+        allows_access_records(self.log_versions.stored_version)
+            || allows_access_records(self.log_versions.highest_peer_version)
     }
 
     /// Sets the log version that the records in the log require.
@@ -170,8 +220,9 @@ impl Raft {
         left_out: &[NodeId],
         out: &mut Outputs,
     ) -> Result<(), Vec<NodeId>> {
+        let number = log_version_number(version);
         assert!(
-            version <= self.log_versions.readable_version,
+            number <= self.log_versions.readable_version,
             "log version {version}"
         );
         let State::Leader(leader) = &self.state else {
@@ -194,14 +245,14 @@ impl Raft {
             lacking.map(|(id, _)| *id).collect()
         };
         let unable = voters_without(&|stamp| {
-            !stamp.is_older_release && stamp.readable_log_version >= version
+            !stamp.is_older_release && stamp.readable_log_version >= number
         });
         if !unable.is_empty() {
             return Err(unable);
         }
         let is_too_old = |one: &&Progress| {
             one.sender_metadata
-                .is_some_and(|it| it.readable_log_version < version)
+                .is_some_and(|it| it.readable_log_version < number)
         };
         let too_old = leader.observers.iter_active(now).filter(is_too_old);
         let too_old: Vec<NodeId> = too_old.map(|observer| observer.key.id).collect();
@@ -238,7 +289,7 @@ impl Raft {
     /// read it.
     pub(crate) fn on_log_version_requested(&mut self, version: u8) {
         if version > self.log_versions.requested_version
-            && version <= self.log_versions.readable_version
+            && log_version_number(version) <= self.log_versions.readable_version
             && self.is_voter()
         {
             self.log_versions.requested_version = version;
@@ -290,9 +341,31 @@ impl Raft {
         &self,
         stamp: Option<SenderMetadata>,
     ) -> Option<PeerRejectionReason> {
-        let needed = self.log_version_in_use();
+        let needed = log_version_number(self.log_version_in_use());
         let readable = stamp.map_or(KAFKA_LOG_VERSION_MAX, |stamp| stamp.readable_log_version);
         (self.log_identity.is_enabled() && readable < needed)
             .then_some(PeerRejectionReason::Release { needed })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn combined_version_allows_access_records_only_if_one_of_its_parts_does() {
+        let flagged = LOG_VERSION_EXPIRY | LOG_ACCESS_CONTROL_FLAG;
+        for (first, second, expected) in [
+            (2, 3, 3),
+            (2, 4, 4),
+            (3, 4, flagged),
+            (flagged, 2, flagged),
+            (flagged, 4, flagged),
+        ] {
+            assert_eq!(combine_log_versions(first, second), expected);
+            assert_eq!(combine_log_versions(second, first), expected);
+        }
+        let allowed = [2, 3, 4, flagged].map(allows_access_records);
+        assert_eq!(allowed, [false, true, false, true]);
     }
 }

@@ -18,7 +18,7 @@ use crate::replica::{CAUGHT_UP_LAG_MAX_MS, Replica};
 use bytes::Bytes;
 use quorate_format::redact_access_batches;
 use quorate_net::connection_set::Origin;
-use quorate_raft::{Generation, Instant, LOG_VERSION_ACCESS_CONTROL, Offset, Role};
+use quorate_raft::{Generation, Instant, Offset, Role};
 use quorate_security::{Guard, ReplicatedAccessState, is_import_complete};
 use quorate_storage::AccessTables;
 use std::collections::VecDeque;
@@ -141,7 +141,7 @@ impl AccessTablePublisher {
             (news.committed_tables, self.has_committed_tables) = (tables, true);
         }
         let is_switched = news.latest_tables.is_some();
-        news.has_seen_migration = raft.may_be_using_log_version(LOG_VERSION_ACCESS_CONTROL);
+        news.has_seen_migration = raft.may_have_access_records();
         let may_be_switched = is_switched
             || news.has_seen_migration
             || guard.is_some_and(|guard| guard.was_migrated_at_startup)

@@ -7,7 +7,8 @@
 use super::broker::Broker;
 use super::configs::{
     PolicyChangeResponse, append_config_changes, changes_condition_settings,
-    check_voters_agree_on_retention, settings_after_changes, validate_policy_change,
+    check_voters_agree_on_retention, settings_after_changes, switches_expiry_on,
+    validate_policy_change,
 };
 use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{
@@ -651,6 +652,13 @@ fn unsupported_change_refusal(
                 "nodes {named} cannot be voters: their release does not support kraft.version 1, \
                  or the leader does not know their address. Upgrade them, and add Kafka's nodes \
                  with kafka-metadata-quorum.sh add-controller"
+            ),
+        ),
+        ChangeKind::Policy { changes, .. } if switches_expiry_on(replica, changes) => (
+            ErrorCode::UNSUPPORTED_VERSION,
+            format!(
+                "these nodes have not confirmed that they support expiry: {named}. Start them with \
+                 release 0.8.0 or later, and try again"
             ),
         ),
         ChangeKind::Policy { changes, .. } if changes_condition_settings(replica, changes) => (

@@ -10,7 +10,7 @@ use quorate_format::{
     BATCH_BYTES_MAX, Cleanup, CleanupPolicy, ConditionSettings, ConditionSupport, POLICY_SETTINGS,
     PolicyError,
 };
-use quorate_raft::{ErrorCode, Offset, Role, VoterChangeError};
+use quorate_raft::{ErrorCode, LOG_VERSION_EXPIRY, Offset, Role, VoterChangeError};
 use quorate_wire::describe_configs::{
     ConfigSynonym, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
     DescribeConfigsResult, DescribedConfig, NODE_RESOURCE, TOPIC_RESOURCE,
@@ -88,6 +88,8 @@ pub(super) fn settings_after_changes(
         })
         .map_err(|message| (ErrorCode::INVALID_CONFIG, message))?;
     }
+    check_expiry_change(replica, settings)
+        .map_err(|text| (ErrorCode::INVALID_CONFIG, text.into()))?;
     if let Some(machine) = replica.state_machine_descriptor() {
         let name = &machine.name;
         let has_keys = settings.support_level == ConditionSupport::On;
@@ -115,6 +117,29 @@ pub(super) fn settings_after_changes(
         return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
     }
     Ok((policy, settings))
+}
+
+fn check_expiry_change(replica: &Replica, new: ConditionSettings) -> Result<(), &'static str> {
+    match (replica.expiry_start(), new.expiry_start) {
+        (Some(_), None) => Err(
+            "expiry cannot be switched off, because the owners of keys with a TTL rely on it. Keys \
+             without a TTL never expire",
+        ),
+        (None, Some(_)) if replica.state_machine_descriptor().is_some() => {
+            Err("a state machine decides what its log keeps, so its keys cannot expire")
+        }
+        (None, Some(_)) if new.support_level != ConditionSupport::On => Err(
+            "expiry=on needs conditions=on. Set both with: quorate quorum policy --set \
+             conditions=on --set expiry=on",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether `configs` are valid changes that switch expiry on.
+pub(super) fn switches_expiry_on(replica: &Replica, configs: &[AlteredConfig]) -> bool {
+    replica.expiry_start().is_none()
+        && settings_after_changes(replica, configs).is_ok_and(|(_, new)| new.expiry_start.is_some())
 }
 
 fn is_condition_setting(config: &AlteredConfig) -> bool {
@@ -163,6 +188,13 @@ pub(super) fn append_config_changes(
         return Err(VoterChangeError::NotReady);
     }
     let (policy, settings) = settings_after_changes(replica, configs).expect("they were accepted");
+    if switches_expiry_on(replica, configs) {
+        // An older observer would stop receiving records.
+        let older = (replica.raft()).followers_below_log_version(now.instant, LOG_VERSION_EXPIRY);
+        if !older.is_empty() {
+            return Err(VoterChangeError::Unsupported(older));
+        }
+    }
     if changes_condition_settings(replica, configs) {
         replica.change_condition_settings(now, settings, policy)
     } else {
@@ -417,6 +449,7 @@ fn described_configs(replica: &Replica) -> impl Iterator<Item = DescribedConfig>
             .chain(conditions.to_name_value_pairs())
     };
     let defaults = all(CleanupPolicy::default(), ConditionSettings::default());
+    let defaults = defaults.chain(std::iter::repeat(Default::default()));
     let settings = all(replica.committed_policy(), replica.condition_settings()).zip(defaults);
     let machine = replica
         .state_machine_descriptor()
@@ -434,6 +467,7 @@ fn described_configs(replica: &Replica) -> impl Iterator<Item = DescribedConfig>
             CONFIG_TYPE_LIST
         } else if [
             ConditionSettings::SETTING_NAMES[0],
+            ConditionSettings::SETTING_NAMES[2],
             quorate_format::STATE_MACHINE_NAME_SETTING,
         ]
         .contains(&name)

@@ -92,6 +92,7 @@ impl Broker {
                 .and_then(Guard::client_rejection_notice);
             let hints = ClientHints {
                 may_merge_appends: replica.key_validation_rules().record_filter.is_none(),
+                checks_ttls: true,
                 committed_offset: Some(committed.unwrap_or_default()),
                 running_ms: may_describe.then(|| now.instant.ms_since(replica.started_at)),
                 close_reason: notice.map(str::to_owned),

@@ -61,7 +61,9 @@ impl BatchRejection {
                 rejection
             }
             AppendError::NotReady => Self::with_message(ErrorCode::NOT_ENOUGH_REPLICAS, error),
-            AppendError::NotServed(_) | AppendError::TooManyKeys(_) => {
+            AppendError::NotServed(_)
+            | AppendError::TooManyKeys(_)
+            | AppendError::TooManyExpiringKeys(_) => {
                 Self::with_message(ErrorCode::POLICY_VIOLATION, error)
             }
         }

@@ -14,6 +14,7 @@ use super::key_reads::KeyReads;
 use super::list_offsets::TimestampSearches;
 use super::rack_redirects::RackRedirects;
 use super::reads::ConsumerFetches;
+use super::renewals::Renewals;
 use crate::replica::Replica;
 use crate::work::response::Answer;
 use quorate_raft::Instant;
@@ -65,6 +66,8 @@ waiting! {
     access: AccessChanges,
     /// Requests waiting for a majority to confirm this node's leadership.
     confirmations: LeadershipConfirmations,
+    /// Renewals of keys waiting for a majority to confirm this node's leadership.
+    renewals: Renewals,
     /// Consumer group requests waiting for other members or a commit.
     groups: ConsumerGroups,
     /// ListOffsets requests waiting for a timestamp search.

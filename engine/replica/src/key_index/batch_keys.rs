@@ -1,8 +1,12 @@
-//! Extracts the hashed keys and the conditions of a batch, for use with the key index.
+//! Extracts the hashed keys, the TTLs and the conditions of a batch, for use with the key index.
 
-use quorate_format::{BatchError, BatchHeader, Condition, is_misspelt_condition, keyed_records};
+use quorate_format::{
+    BatchError, BatchHeader, Condition, TTL_HEADER, is_misspelt_condition, keyed_records,
+    resembles_ttl_header,
+};
 use siphasher::sip128::SipHasher13;
 use std::hash::{BuildHasher, RandomState};
+use std::num::NonZeroU32;
 
 /// Maximum number of keys and conditions per request, which bounds the indexing work on the raft
 /// loop.
@@ -43,8 +47,9 @@ pub(crate) struct KeyChange {
     /// The record's offset relative to the start of its batch.
     pub offset_delta: u32,
     pub has_value: bool,
-    /// The place of the key's stem in [`BatchKeys::key_prefixes`].
-    key_prefix_start: usize,
+    pub ttl_ms: Option<NonZeroU32>,
+    /// The place of the key's leading bytes in [`BatchKeys::key_prefixes`].
+    key_prefix_start: u32,
     key_prefix_length: u16,
 }
 
@@ -56,8 +61,12 @@ pub(crate) struct BatchKeys {
     pub conditions: Vec<(u32, Condition<KeyHash>)>,
     /// The relative offset of the first record with a header that looks like a misspelt condition.
     pub misspelt_condition_record: Option<u32>,
-    /// The leading bytes of each key. A whole key ends with an added zero, so that it does not
-    /// stand for all longer keys.
+    /// The relative offset of the first record with a header that looks like a misspelt TTL.
+    pub misspelt_ttl_record: Option<u32>,
+    /// Whether a value has a TTL.
+    pub has_ttls: bool,
+    /// The leading bytes of each key, or all of them if the key has a TTL. A whole key ends with an
+    /// added zero, so that it does not stand for all longer keys.
     key_prefixes: Vec<u8>,
     /// The average size of a record, with its share of the batch header.
     pub average_record_bytes: u64,
@@ -80,7 +89,14 @@ impl BatchKeys {
     }
 
     pub(crate) fn key_prefix(&self, change: &KeyChange) -> &[u8] {
-        &self.key_prefixes[change.key_prefix_start..][..change.key_prefix_length.into()]
+        let length = usize::from(change.key_prefix_length).min(KEY_PREFIX_BYTES_MAX);
+        &self.key_prefixes[change.key_prefix_start as usize..][..length]
+    }
+
+    /// Returns the whole key of a change that has a TTL.
+    pub(crate) fn expiring_key(&self, change: &KeyChange) -> &[u8] {
+        let length = usize::from(change.key_prefix_length) - 1;
+        &self.key_prefixes[change.key_prefix_start as usize..][..length]
     }
 
     pub(crate) fn push(
@@ -89,9 +105,12 @@ impl BatchKeys {
         key: &[u8],
         offset_delta: u32,
         has_value: bool,
+        ttl_ms: Option<u32>,
     ) {
+        let ttl_ms = ttl_ms.filter(|_| has_value).and_then(NonZeroU32::new);
+        self.has_ttls |= ttl_ms.is_some();
         let key_prefix_start = self.key_prefixes.len();
-        if let Some(leading) = key.get(..KEY_PREFIX_BYTES_MAX) {
+        if let Some(leading) = key.get(..KEY_PREFIX_BYTES_MAX).filter(|_| ttl_ms.is_none()) {
             self.key_prefixes.extend_from_slice(leading);
         } else {
             self.key_prefixes.extend_from_slice(key);
@@ -101,7 +120,8 @@ impl BatchKeys {
             key: hasher.hash(key),
             offset_delta,
             has_value,
-            key_prefix_start,
+            ttl_ms,
+            key_prefix_start: u32::try_from(key_prefix_start).expect("a batch is smaller"),
             key_prefix_length: (self.key_prefixes.len() - key_prefix_start) as u16,
         });
     }
@@ -109,7 +129,7 @@ impl BatchKeys {
     /// Replaces the contents with the keys and conditions in the decompressed records `plain`.
     ///
     /// Pass a `limit` on their number for a produced batch. Pass `None` for a batch that is already
-    /// in the log, whose conditions are then ignored.
+    /// in the log, whose conditions and malformed TTLs are then ignored.
     pub(crate) fn parse_records(
         &mut self,
         hasher: KeyHasher,
@@ -120,21 +140,28 @@ impl BatchKeys {
         self.key_changes.clear();
         self.conditions.clear();
         self.misspelt_condition_record = None;
+        self.misspelt_ttl_record = None;
+        self.has_ttls = false;
         self.key_prefixes.clear();
         let count = u64::from(header.count.unsigned_abs().max(1));
         self.average_record_bytes = (header.size as u64).div_ceil(count);
         for found in keyed_records(header, plain) {
             let found = found?;
             let record = (found.offset.0 - header.base_offset.0) as u32;
+            let ttl_ms = found.ttl_ms();
             if let Some(key) = found.key {
-                self.push(hasher, key, record, found.has_value);
+                self.push(hasher, key, record, found.has_value, ttl_ms.unwrap_or(None));
             }
             let Some(limit) = limit else { continue };
             let invalid = |fault| BatchError::Record {
                 index: record.cast_signed(),
                 fault,
             };
+            ttl_ms.map_err(invalid)?;
             let parse = |(name, value)| {
+                if resembles_ttl_header(name) && name != TTL_HEADER.as_bytes() {
+                    self.misspelt_ttl_record.get_or_insert(record);
+                }
                 if is_misspelt_condition(name) {
                     self.misspelt_condition_record.get_or_insert(record);
                 }

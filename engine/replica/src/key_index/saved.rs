@@ -7,14 +7,17 @@
 //! That requires the log up to the last change during the save, so the file is tied to that end.
 //!
 //! The parts are saved first, and without their offsets. A key that has not changed when its shard
-//! is encoded was also live earlier, so a saved part covers it.
+//! is encoded was also live earlier, so a saved part covers it. The TTLs are saved last, so each of
+//! them belongs to a saved key.
 //!
 //! | first byte of a chunk | repeated entries |
 //! |---|---|
 //! | 1 | a part: its first offset (8), its average record size (8) and its summary |
 //! | 2 | a key: its hash (16) and the offset of its value (8) |
+//! | 3 | a value with a TTL: its offset (8), its TTL (4), the length of its key (2) and the key |
 
 use super::KeyIndex;
+use super::expiring::ExpiringValue;
 use super::key_summary::KeyPrefixSummary;
 use super::log_parts::LogPart;
 use bytes::{Buf, BufMut};
@@ -22,9 +25,17 @@ use quorate_raft::Offset;
 
 const PARTS_CHUNK: u8 = 1;
 const KEYS_CHUNK: u8 = 2;
+const TTLS_CHUNK: u8 = 3;
 
 /// The usual size of a saved index for each key, with its share of the summaries.
-pub(crate) const SAVED_BYTES_PER_KEY: u64 = 36;
+const SAVED_BYTES_PER_KEY: u64 = 36;
+
+impl KeyIndex {
+    /// Estimates the size of the saved index.
+    pub(crate) fn saved_bytes(&self) -> u64 {
+        self.key_count as u64 * SAVED_BYTES_PER_KEY + self.expiring.saved_bytes() as u64
+    }
+}
 
 /// The progress of encoding an index. It is void after a truncation below the index's end.
 #[derive(Debug)]
@@ -33,6 +44,8 @@ pub(crate) struct IndexEncoder {
     /// The offset from which the parts are still to be encoded.
     next_part_offset: Offset,
     next_shard: usize,
+    /// The offset from which the TTLs are still to be encoded.
+    next_ttl_offset: Offset,
 }
 
 impl IndexEncoder {
@@ -42,6 +55,7 @@ impl IndexEncoder {
             replay_offset: index.indexed_end_offset,
             next_part_offset: Offset(0),
             next_shard: 0,
+            next_ttl_offset: Offset(0),
         }
     }
 
@@ -56,7 +70,7 @@ impl IndexEncoder {
         } else if self.next_shard < index.shards.len() {
             Some(self.encode_keys(index, target_bytes))
         } else {
-            None
+            self.encode_ttls(index, target_bytes)
         }
     }
 
@@ -95,6 +109,22 @@ impl IndexEncoder {
         }
         chunk
     }
+
+    fn encode_ttls(&mut self, index: &KeyIndex, target_bytes: usize) -> Option<Vec<u8>> {
+        let from = std::mem::replace(&mut self.next_ttl_offset, self.replay_offset);
+        let mut chunk = vec![TTLS_CHUNK];
+        for (offset, value) in index.expiring.values_in(from..self.replay_offset) {
+            if chunk.len() > target_bytes {
+                self.next_ttl_offset = *offset;
+                break;
+            }
+            chunk.put_i64(offset.0);
+            chunk.put_u32(value.ttl_ms);
+            chunk.put_u16(u16::try_from(value.key.len()).expect("such a key has up to 32 KiB"));
+            chunk.put_slice(&value.key);
+        }
+        (chunk.len() > 1).then_some(chunk)
+    }
 }
 
 /// Builds an index from the chunks of an [`IndexEncoder`]. Its methods return `None` if the chunks
@@ -124,6 +154,7 @@ impl IndexDecoder {
             match kind {
                 PARTS_CHUNK => self.add_part(&mut chunk)?,
                 KEYS_CHUNK => self.add_key(&mut chunk)?,
+                TTLS_CHUNK => self.add_ttl(&mut chunk)?,
                 _ => return None,
             }
         }
@@ -147,6 +178,15 @@ impl IndexDecoder {
         let offset = Offset(input.try_get_i64().ok()?);
         let is_new = self.index.set(key, Some(offset)).is_none();
         (is_new && offset < self.index.indexed_end_offset).then_some(())
+    }
+
+    fn add_ttl(&mut self, input: &mut &[u8]) -> Option<()> {
+        let offset = Offset(input.try_get_i64().ok()?);
+        let ttl_ms = input.try_get_u32().ok()?;
+        let length = usize::from(input.try_get_u16().ok()?);
+        let value = ExpiringValue::new(input.split_off(..length)?, ttl_ms);
+        let is_new = !self.index.expiring.contains(offset);
+        is_new.then(|| self.index.expiring.insert(offset, value))
     }
 
     /// Gives each part the offsets of its live values, and returns the index.

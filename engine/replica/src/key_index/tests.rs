@@ -28,7 +28,7 @@ impl IndexedLog {
     fn write(&mut self, key: impl AsRef<[u8]>, has_value: bool) {
         let mut batch = BatchKeys::default();
         batch.average_record_bytes = RECORD_BYTES as u64;
-        batch.push(self.hasher, key.as_ref(), 0, has_value);
+        batch.push(self.hasher, key.as_ref(), 0, has_value, None);
         self.index
             .apply_key_changes(self.index.indexed_end_offset(), &batch, &batch.key_changes);
         self.index

@@ -1,9 +1,9 @@
-//! Tells a lower bound of the time since a record was committed, by which locks expire.
+//! Tells a lower bound of the time since a record was committed, by which locks and keys expire.
 //!
 //! Each leadership has a clock of its own that starts at zero, so no timestamp in the log and no
 //! other node's clock matters. The clock runs only while a lock's owner could commit a heartbeat.
-//! It stands still while writes are refused or stuck, and while this process is paused, which shows
-//! as a late tick.
+//! It stands still while writes are refused or stuck, while the node reads no requests because its
+//! disk is behind, and while this process is paused, which shows as a late tick.
 //!
 //! Each tick marks the high watermark with the clock's reading. A record's age counts from the
 //! first mark above it. Old marks are thinned out, which lowers an age by at most 1/64.
@@ -45,6 +45,8 @@ pub(super) struct CommitAgeTracker {
     commit_timestamps: Vec<CommitTimestamp>,
     /// The time since the pending records last made progress, which is not counted yet.
     commit_stall_ms: u64,
+    /// The reading of the clock when the newest TTL was started.
+    ttl_started_ms: u64,
 }
 
 impl CommitAgeTracker {
@@ -56,6 +58,29 @@ impl CommitAgeTracker {
         )
     }
 
+    /// Returns the reading of the clock, with the epoch of the leadership that it belongs to.
+    pub(super) fn reading(&self) -> Option<(Epoch, u64)> {
+        Some((self.last_sample?.epoch, self.clock_ms))
+    }
+
+    /// Returns the reading from which a TTL that begins now must count. It lies ahead of the clock
+    /// by as much as the next tick can add for the time that has already passed.
+    pub(super) fn ttl_start_ms(&self) -> u64 {
+        self.clock_ms + 2 * TICK_INTERVAL_MS + 1
+    }
+
+    /// Shortens the ticks again, as a commit does, because a TTL has begun without one.
+    pub(super) fn on_ttl_started(&mut self) {
+        self.ttl_started_ms = self.clock_ms;
+    }
+
+    /// Returns when to tick to see the clock reach `reading_ms`, unless it stands still until then.
+    pub(super) fn time_of_reading(&self, reading_ms: u64) -> Option<Instant> {
+        let wait_ms = reading_ms.saturating_sub(self.clock_ms);
+        let wait_ms = wait_ms.max(TICK_INTERVAL_MS);
+        Some(self.last_sample?.sampled_at.plus_ms(wait_ms))
+    }
+
     /// Returns the time between ticks. An idle leader ticks ever more rarely, because a pause that
     /// it misses is then short compared with every age.
     fn tick_interval_ms(&self) -> u64 {
@@ -63,7 +88,7 @@ impl CommitAgeTracker {
             .commit_timestamps
             .last()
             .map_or(0, |mark| mark.clock_ms);
-        TICK_INTERVAL_MS.max((self.clock_ms - newest_ms) / 4)
+        TICK_INTERVAL_MS.max((self.clock_ms - newest_ms.max(self.ttl_started_ms)) / 4)
     }
 
     fn tick(&mut self, sample: LeaderSample) {
@@ -72,6 +97,7 @@ impl CommitAgeTracker {
             _ => {
                 self.clock_ms = 0;
                 self.commit_stall_ms = 0;
+                self.ttl_started_ms = 0;
                 self.commit_timestamps.clear();
                 self.commit_timestamps.reserve(COMMIT_TIMESTAMPS_MAX);
             }
@@ -118,7 +144,7 @@ impl CommitAgeTracker {
         self.commit_timestamps.truncate(kept);
     }
 
-    fn age_ms(&self, offset: Offset) -> u64 {
+    pub(super) fn age_ms(&self, offset: Offset) -> u64 {
         let index = self
             .commit_timestamps
             .partition_point(|mark| mark.committed_end_offset <= offset);
@@ -128,13 +154,6 @@ impl CommitAgeTracker {
 }
 
 impl Replica {
-    /// Returns a lower bound of the time for which this leader could commit writes since the record
-    /// at `offset` was committed.
-    pub(crate) fn commit_age_ms(&mut self, now: Instant, offset: Offset) -> u64 {
-        self.tick_commit_ages(now);
-        self.commit_ages.age_ms(offset)
-    }
-
     pub(super) fn tick_commit_ages(&mut self, now: Instant) {
         let serves_keys =
             self.raft.role() == Role::Leader && self.derived.key_indexer.index.is_some();
@@ -155,6 +174,7 @@ impl Replica {
         };
         let accepts_writes = self.raft.leads_for_sure(now)
             && self.key_state(None).is_some()
+            && !self.is_backpressured()
             && !self.lacks_disk_space()
             && self.quota_if_exhausted().is_none();
         self.commit_ages.tick(LeaderSample {

@@ -18,13 +18,16 @@ use quorate_format::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchInfo, Cleanup, CleanupPolicy, Codec,
     Condition, ConditionSettings, ConditionSupport, FailedCondition, RefusedBatchRecord,
 };
-use quorate_raft::{LOG_VERSION_CONDITIONAL_APPENDS, Offset, VoterChangeError};
+use quorate_raft::{Offset, VoterChangeError};
 use quorate_storage::tail::NewBatch;
 use std::ops::RangeInclusive;
 
 const MISSPELT_CONDITION_MESSAGE: &str = "a header name resembles a condition, but is not a valid \
                         one. Use quorate.if.offset, .absent, .other, .end or .part, or rename the \
                         header";
+
+const MISSPELT_TTL_MESSAGE: &str = "a header name resembles that of a TTL. Use quorate.ttl.ms with \
+                                    a value in milliseconds, or rename the header";
 
 /// The reason why a validated batch was not appended.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +47,11 @@ pub(crate) enum AppendError {
          quorate quorum policy"
     )]
     TooManyKeys(i64),
+    #[error(
+        "the keys with a TTL have used up their memory ({0} bytes). Delete such keys, or raise \
+         conditions.keys.max with quorate quorum policy"
+    )]
+    TooManyExpiringKeys(u64),
 }
 
 impl Replica {
@@ -103,7 +111,7 @@ impl Replica {
         if changes_policy && !self.raft.has_voters_in_log() {
             return self.change_policy(now, policy);
         }
-        self.prepare_log_version_upgrade(now, LOG_VERSION_CONDITIONAL_APPENDS)?;
+        self.prepare_log_version_upgrade(now, settings.required_log_version())?;
         if changes_policy {
             self.change_policy(now, policy)?;
         }
@@ -113,8 +121,11 @@ impl Replica {
     pub(crate) fn append_condition_settings(
         &mut self,
         now: Now,
-        settings: ConditionSettings,
+        mut settings: ConditionSettings,
     ) -> Result<Offset, VoterChangeError> {
+        if let Some(start) = &mut settings.expiry_start {
+            *start = self.expiry_start().unwrap_or(self.raft.log_end_offset());
+        }
         let placed = self.append_as_leader(now, &settings.to_control_batch(now.wall_ms), 1);
         self.apply_condition_settings();
         Ok(placed.map_err(VoterChangeError::NotLeader)?.start)
@@ -177,6 +188,9 @@ impl Replica {
             }
         }
         let is_indexed = self.up_to_date_key_index().is_some();
+        if keys.has_ttls || keys.misspelt_ttl_record.is_some() {
+            self.check_ttls_supported(keys, is_indexed)?;
+        }
         let needs = keys
             .conditions
             .iter()
@@ -194,6 +208,7 @@ impl Replica {
         }
         let base = self.raft.log_end_offset();
         let max = self.condition_settings().live_keys_max;
+        let expiring_bytes_max = keys.has_ttls.then(|| self.expiring_memory_bytes_max());
         let data_end = self.derived.replay.state().data_end.min(base);
         // Offsets in the gap after a restore belong to lost records, so they must not match.
         let restored = self
@@ -216,13 +231,41 @@ impl Replica {
             return Ok(());
         };
         let before = index.key_count();
+        let expiring_bytes_before = index.expiring.memory_bytes();
         check_key_conditions(keys, index).map_err(AppendError::Failed)?;
         if index.key_count() > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
             assert!(index.truncate(base), "the last batch can be undone");
             return Err(AppendError::TooManyKeys(max));
         }
+        if let Some(max) = expiring_bytes_max
+            && index.expiring.memory_bytes() as u64 > max.max(expiring_bytes_before as u64)
+        {
+            assert!(index.truncate(base), "the last batch can be undone");
+            return Err(AppendError::TooManyExpiringKeys(max));
+        }
         index.advance_indexed_end(Offset(base.0 + i64::from(count)));
         Ok(())
+    }
+
+    /// Checks that the log can honour the TTL headers of a batch. A misspelt one is an ordinary
+    /// header until expiry is switched on.
+    #[cold]
+    fn check_ttls_supported(&self, keys: &BatchKeys, is_indexed: bool) -> Result<(), AppendError> {
+        self.derived_state().ok_or(AppendError::NotReady)?;
+        if let Some(record) = keys
+            .misspelt_ttl_record
+            .filter(|_| self.expiry_start().is_some())
+        {
+            let index = record.cast_signed();
+            let fault = MISSPELT_TTL_MESSAGE;
+            return Err(BatchError::Record { index, fault }.into());
+        }
+        match self.unsupported_expiry_message() {
+            _ if !keys.has_ttls => Ok(()),
+            Some(text) => Err(AppendError::NotServed(text)),
+            None if is_indexed && self.expiry_start().is_some() => Ok(()),
+            None => Err(AppendError::NotReady),
+        }
     }
 
     /// Appends a record of a rejected batch and returns its offset, or `None` if it is not logged.

@@ -14,7 +14,7 @@
 use super::Replica;
 use super::cleanup_mutant::InjectedCleanupBug;
 use crate::key_index::KeyIndex;
-use crate::key_index::saved::{IndexEncoder, SAVED_BYTES_PER_KEY};
+use crate::key_index::saved::IndexEncoder;
 use crate::now::Now;
 use crate::work::Work;
 use crate::work::key_index_file::{
@@ -109,7 +109,7 @@ impl Replica {
         let cache = &self.index_cache;
         let indexer = &self.derived.key_indexer;
         let index = indexer.index.as_ref()?;
-        let file_bytes = index.key_count() as u64 * SAVED_BYTES_PER_KEY;
+        let file_bytes = index.saved_bytes();
         let is_due = indexer.unsaved_work >= cache.unsaved_work_min?.max(file_bytes)
             && cache.running_step.is_none()
             && cache.save.is_none()
@@ -240,7 +240,7 @@ impl Replica {
     fn start_key_index_save(&mut self) {
         let indexer = &mut self.derived.key_indexer;
         let index = indexer.index.as_mut().expect("only an index is due");
-        let expected_bytes = index.key_count() as u64 * SAVED_BYTES_PER_KEY;
+        let expected_bytes = index.saved_bytes();
         let writer = KeyIndexFileWriter::new(self.segment_index.dir(), expected_bytes);
         self.index_cache.save = Some(Save {
             encoder: IndexEncoder::new(index),

@@ -1,7 +1,7 @@
 //! Feeds the key index from the snapshot and the log, and looks up keys.
 
 use super::derived::REPLAY_BYTES_PER_ITERATION;
-use super::{PendingRead, Replica};
+use super::{ExpiryCounts, PendingRead, Replica};
 use crate::key_index::KeyIndex;
 use crate::key_index::batch_keys::{BatchKeys, KeyHash};
 use crate::now::Now;
@@ -42,6 +42,8 @@ pub struct KeyIndexStats {
     pub build_percent: Option<u64>,
     /// Whether the node is a voter that is still building its index while the leader serves keys.
     pub is_behind_leader: bool,
+    pub expiring_key_count: usize,
+    pub expiry_counts: ExpiryCounts,
 }
 
 impl Replica {
@@ -120,6 +122,8 @@ impl Replica {
             lag: self.raft.log_end_offset().0 - index.indexed_end_offset().0,
             build_percent: self.index_build.map(|_| self.key_index_percent(index)),
             is_behind_leader: self.raft.lacks_key_index_that_leader_has(),
+            expiring_key_count: index.expiring.len(),
+            expiry_counts: self.expiry.counts,
         })
     }
 

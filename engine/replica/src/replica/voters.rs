@@ -4,8 +4,8 @@ use super::{Replica, batches_end_offset};
 use crate::now::Now;
 use quorate_format::{CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_raft::{
-    Endpoint, Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange,
-    VoterChangeError, VoterSet, VotersRecord,
+    Endpoint, Epoch, LOG_VERSION_EXPIRY, NodeId, Offset, Reassignment, ReplicaKey, Voter,
+    VoterChange, VoterChangeError, VoterSet, VotersRecord,
 };
 use quorate_storage::{DerivedState, LoggedSet};
 
@@ -245,7 +245,10 @@ impl Replica {
     }
 
     fn append_initial_condition_config(&mut self, now: Now) {
-        if let Some(settings) = self.initial_condition_settings {
+        if let Some(mut settings) = self.initial_condition_settings {
+            if !self.raft.can_all_voters_read(LOG_VERSION_EXPIRY) {
+                settings.expiry_start = None;
+            }
             let _ = self.append_condition_settings(now, settings);
         }
     }

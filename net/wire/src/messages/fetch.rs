@@ -77,6 +77,17 @@ impl FetchPartitionResponse {
     pub fn set_uncommitted_skips_end(&mut self, end: Offset) {
         self.compacted_end = end;
     }
+
+    /// Returns the offset from which records can have a TTL. A leader reports it together with an
+    /// age, once expiry is switched on.
+    #[must_use]
+    pub fn expiry_start(&self) -> Option<Offset> {
+        (self.earliest >= Offset(0)).then_some(self.earliest)
+    }
+
+    pub fn set_expiry_start(&mut self, start: Option<Offset>) {
+        self.earliest = start.unwrap_or(Offset(-1));
+    }
 }
 
 message! {

@@ -82,6 +82,7 @@ impl Node {
             catch_up_bytes_per_s: config.catch_up_bytes_per_s,
             initial_condition_settings: serves_conditions.then(|| ConditionSettings {
                 support_level: ConditionSupport::On,
+                expiry_start: Some(quorate_raft::Offset(0)),
                 ..ConditionSettings::default()
             }),
             key_index_save_bytes_min: Some(KEY_INDEX_SAVE_BYTES_MIN.min(config.segment_bytes)),

@@ -92,8 +92,10 @@ pub(super) fn has_invalid_key_filter(partition: &FetchPartition) -> bool {
 /// Configures a new reader with its request's key filter, if there is one.
 pub(super) fn attach_key_filter(cx: &mut Context, reader: &mut ConsumerFetch, asked: &KeyFilter) {
     if asked.age_of >= Offset(0) {
-        let age_ms = cx.replica.commit_age_ms(cx.now.instant, asked.age_of);
-        reader.partition_mut().caught_up_ms_ago = age_ms.cast_signed();
+        let age_ms = cx.replica.record_age_ms(cx.now.instant, asked.age_of);
+        let partition = reader.partition_mut();
+        partition.caught_up_ms_ago = age_ms.cast_signed();
+        partition.set_expiry_start(cx.replica.expiry_start());
     }
     let Some(prefix) = &asked.prefix else { return };
     // Copy the keys, so that a waiting reader does not keep the receive buffer alive.

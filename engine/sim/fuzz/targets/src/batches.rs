@@ -51,6 +51,7 @@ pub fn batches(data: &[u8]) {
             headers.any(
                 |(name, value)| Condition::parse(name, value, drop).is_some()
                     || quorate_format::is_misspelt_condition(name)
+                    || quorate_format::resembles_ttl_header(name)
             ),
             has_conditions
         );

@@ -1,0 +1,102 @@
+//! The time to live (TTL) of a key: a record header that holds milliseconds as decimal text.
+//!
+//! `docs/expiry.md` says when such a key is deleted.
+
+use crate::conditions::parse_decimal;
+use crate::retained::KeyedRecord;
+use std::ops::RangeInclusive;
+
+/// The name of the record header that gives a key a TTL.
+#[doc(hidden)]
+pub const TTL_HEADER: &str = "quorate.ttl.ms";
+
+/// The valid TTLs, from 100 ms to 30 days.
+#[doc(hidden)]
+pub const TTL_RANGE_MS: RangeInclusive<u32> = 100..=30 * 86_400_000;
+
+/// The longest key that can have a TTL.
+const EXPIRING_KEY_BYTES_MAX: usize = 32 << 10;
+
+/// The reason why a TTL or a renewal is refused before the switch.
+#[doc(hidden)]
+pub const EXPIRY_OFF_MESSAGE: &str = "expiry is switched off, so keys cannot have a TTL. Upgrade \
+    all nodes to release 0.8.0 or later, and run: quorate quorum policy --set expiry=on";
+
+/// Returns whether a header name is [`TTL_HEADER`] or looks like a misspelling of it. The match
+/// ignores case, punctuation and the unit.
+#[doc(hidden)]
+#[must_use]
+pub fn resembles_ttl_header(name: &[u8]) -> bool {
+    let letters = name.iter().filter(|byte| byte.is_ascii_alphabetic());
+    let mut letters = letters.map(u8::to_ascii_lowercase);
+    b"quoratettl"
+        .iter()
+        .all(|expected| letters.next() == Some(*expected))
+}
+
+/// Parses the value of a [`TTL_HEADER`].
+///
+/// # Errors
+/// Returns the reason why the value is not a valid TTL.
+#[doc(hidden)]
+pub fn parse_ttl(value: &[u8]) -> Result<u32, &'static str> {
+    if value.is_empty() || !value.iter().all(u8::is_ascii_digit) {
+        return Err("quorate.ttl.ms needs milliseconds in decimal text, such as 10000");
+    }
+    parse_decimal(value)
+        .filter(|ms| TTL_RANGE_MS.contains(ms))
+        .ok_or("quorate.ttl.ms must be between 100 and 2592000000, which is 30 days")
+}
+
+impl KeyedRecord<'_> {
+    /// Returns the TTL in the record's headers, if there is one.
+    ///
+    /// # Errors
+    /// Returns the reason why the record cannot have that TTL.
+    #[doc(hidden)]
+    #[inline]
+    pub fn ttl_ms(&self) -> Result<Option<u32>, &'static str> {
+        let mut headers = self
+            .headers()
+            .filter(|(name, _)| *name == TTL_HEADER.as_bytes());
+        let Some((_, value)) = headers.next() else {
+            return Ok(None);
+        };
+        match self.key {
+            None => Err("it has a TTL, but no key"),
+            Some(key) if key.len() > EXPIRING_KEY_BYTES_MAX => {
+                Err("it has a TTL, and its key is longer than 32 KiB")
+            }
+            Some(_) if headers.next().is_some() => Err("it has two quorate.ttl.ms headers"),
+            Some(_) => parse_ttl(value).map(Some),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ttl_is_decimal_text_within_its_range() {
+        assert_eq!(parse_ttl(b"100"), Ok(100));
+        assert_eq!(parse_ttl(b"2592000000"), Ok(2_592_000_000));
+        let binary = 10_000_u64.to_be_bytes();
+        for text in [&b""[..], b"10s", b"-100", b"+100", b" 100", b"1e4", &binary] {
+            assert!(parse_ttl(text).unwrap_err().contains("decimal text"));
+        }
+        for text in ["0", "99", "2592000001", "99999999999999999999"] {
+            assert!(parse_ttl(text.as_bytes()).unwrap_err().contains("between"));
+        }
+    }
+
+    #[test]
+    fn misspelt_names_are_recognized_and_other_headers_are_not() {
+        for name in [TTL_HEADER, "quorate.ttl", "Quorate-TTL-ms", "quorate_ttl_s"] {
+            assert!(resembles_ttl_header(name.as_bytes()), "{name}");
+        }
+        for name in ["ttl", "ttl.ms", "x-message-ttl", "quorate.trace", "quorate"] {
+            assert!(!resembles_ttl_header(name.as_bytes()), "{name}");
+        }
+    }
+}
