@@ -52,6 +52,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: quorate
+        quorate/voter-of: quorate
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -94,6 +95,11 @@ spec:
             - {name: controller, containerPort: 9093}
             - {name: admin, containerPort: 9644}
           # The admin listener serves plain HTTP, so the probes need no certificate or login.
+          startupProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
           livenessProbe:
             httpGet: {path: /livez, port: admin}
             timeoutSeconds: 5

@@ -1,58 +1,30 @@
 #!/usr/bin/python3 -B
-"""Runs both charts through routine maintenance, under a writer that checks each acknowledged record.
+"""Runs both charts through maintenance and disasters, under a writer that checks each record.
 
-Usage: .ci/in-kubernetes packaging/helm/tests/operations.py [NAMESPACE..]
+Usage: .ci/in-kubernetes packaging/helm/tests/operations.py [SCENARIO | CHART-SCENARIO]..
+
+Each scenario of each chart has a namespace of its own, such as quorate-etcd-restore. The arguments
+select some of them.
 """
 
+import json
+import shutil
 import subprocess
 import sys
-import threading
 import time
 import traceback
-from collections.abc import Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 
-from releases import EtcdRelease, QuorateRelease, Release, attempt, wait_until
+from backups import restore
+from releases import ROOT, EtcdRelease, QuorateRelease, Release, attempt, run, wait_until
+from writer import UPGRADE_PAUSE_SECONDS_MAX, Writer
 
-UPGRADE_PAUSE_SECONDS_MAX = 5
+Scenario = Callable[[Release, Writer], None]
 
-
-class Writer(threading.Thread):
-    """Writes new keys, and remembers the acknowledged ones."""
-
-    def __init__(self, release: Release) -> None:
-        super().__init__(daemon=True)
-        self.release = release
-        self.acknowledged: dict[str, str] = {}
-        self.write_times: list[float] = []
-        self.should_stop = threading.Event()
-
-    def run(self) -> None:
-        while not self.should_stop.wait(0.5):
-            key, value = f"key/{time.monotonic_ns()}", str(len(self.acknowledged))
-            if self.release.put(key, value):
-                self.acknowledged[key] = value
-                self.write_times.append(time.monotonic())
-
-    def wait_for_write(self) -> None:
-        count = len(self.write_times)
-        wait_until("a write is acknowledged", lambda: len(self.write_times) > count)
-
-    @contextmanager
-    def step(self, name: str, pause_seconds_max: float = float("inf")) -> Iterator[None]:
-        """Checks that a step loses no record, and does not pause the writes for too long."""
-        self.wait_for_write()
-        first = len(self.write_times) - 1
-        yield
-        self.wait_for_write()
-        times = self.write_times[first:]
-        pause = max(later - earlier for earlier, later in zip(times, times[1:]))
-        expected = dict(self.acknowledged)
-        lost = expected.items() - self.release.stored_values().items()
-        summary = f"{times[-1] - times[0]:.0f} s, longest pause {pause:.1f} s, {len(lost)} of {len(expected)} lost"
-        print(f"{self.release.namespace}: {name}: {summary}", flush=True)
-        assert not lost and pause <= pause_seconds_max
+# The commit of release 0.7.0.
+RELEASED_COMMIT = "5262d064"
+CONCURRENT_RELEASES = 4
 
 
 def upgrade(release: Release) -> None:
@@ -93,28 +65,22 @@ def archive(release: Release) -> None:
 
 
 def shrink(release: Release) -> None:
-    refused = attempt(*release.helm_command("upgrade", "replicas=3"))
-    assert refused.returncode != 0 and len(release.ready_pods()) == 5
+    release.expect_refusal("has 5 voters", "replicas=3")
+    assert len(release.ready_pods()) == 5
     if isinstance(release, QuorateRelease):
         release.reassign("0,1,4")
-        assert attempt(*release.helm_command("upgrade", "replicas=3")).returncode != 0
+        release.expect_refusal("at most 2 of them", "replicas=3")
     release.remove_last_voters()
     release.upgrade("replicas=3")
     release.kubectl("delete", "pvc", "data-db-3", "data-db-4")
     assert release.metric(0, "quorate_voters") == 3
 
 
-def maintain(release: Release, writer: Writer) -> None:
+def faults(release: Release, writer: Writer) -> None:
+    release.install()
+    writer.start()
     with writer.step("upgrade", UPGRADE_PAUSE_SECONDS_MAX):
         upgrade(release)
-    # The secured releases grow and shrink, while the others suffer the faults.
-    if release.is_secured:
-        with writer.step("grow", UPGRADE_PAUSE_SECONDS_MAX):
-            release.grow()
-            wait_until("five voters", lambda: release.metric(0, "quorate_voters") == 5)
-        with writer.step("shrink", UPGRADE_PAUSE_SECONDS_MAX):
-            shrink(release)
-        return
     with writer.step("upgrade with a voter down", UPGRADE_PAUSE_SECONDS_MAX):
         upgrade_with_a_voter_down(release)
     with writer.step("delete one pod"):
@@ -129,26 +95,94 @@ def maintain(release: Release, writer: Writer) -> None:
         archive(release)
 
 
-def passes(release: Release) -> bool:
+def secured(release: Release, writer: Writer) -> None:
+    release.create_secret("db-files", *release.create_certificates(), *release.create_login_files())
+    release.install("secretName=db-files")
+    writer.start()
+    with writer.step("upgrade", UPGRADE_PAUSE_SECONDS_MAX):
+        upgrade(release)
+    with writer.step("grow", UPGRADE_PAUSE_SECONDS_MAX):
+        release.grow()
+        wait_until("five voters", lambda: release.metric(0, "quorate_voters") == 5)
+    with writer.step("shrink", UPGRADE_PAUSE_SECONDS_MAX):
+        shrink(release)
+
+
+def pods_of_service(release: Release) -> set[str]:
+    slices = json.loads(release.kubectl("get", "endpointslices", "--output=json"))["items"]
+    return {endpoint["targetRef"]["name"] for one in slices for endpoint in one["endpoints"] or []}
+
+
+def released(release: Release, writer: Writer) -> None:
+    """Upgrades a release of the charts of 0.7.0, and then uses what is new."""
+    run("git", "-C", str(ROOT), "archive", f"--output={release.files}/old.tar", RELEASED_COMMIT, "packaging")
+    shutil.unpack_archive(release.files / "old.tar", release.files)
+    current, release.chart_path = release.chart_path, release.files / "packaging/helm" / release.chart
+    release.install("archive.enabled=true", "archive.size=1Gi")
+    release.chart_path = current
+    writer.start()
+    with writer.step("upgrade the chart of 0.7.0", UPGRADE_PAUSE_SECONDS_MAX):
+        release.expect_refusal("lacks the label", "selectors=exact")
+        before = release.ready_pods()
+        release.upgrade()
+        after = release.ready_pods()
+        assert after.keys() == before.keys() and not after.items() & before.items()
+        release.wait_for_archive_run()
+    with writer.step("opt in to exact selectors", UPGRADE_PAUSE_SECONDS_MAX):
+        # Flux upgrades in this way, with the defaults of the new chart.
+        run(*release.helm_command("upgrade", values_flag="--reset-then-reuse-values"))
+        release.kubectl("run", "foreign", "--image=tools:local", "--labels=app.kubernetes.io/name=db")
+        wait_until("the Service selects by name", lambda: pods_of_service(release) == {*after, "foreign"})
+        release.upgrade("selectors=exact")
+        release.upgrade("selectors=auto")
+        wait_until("the Service has only the voters", lambda: pods_of_service(release) == after.keys())
+        release.kubectl("delete", "pod", "foreign", "--now")
+    with writer.step("change the size of the volumes", UPGRADE_PAUSE_SECONDS_MAX):
+        release.expect_refusal("Enlarge the volumes", "storage.size=20Gi")
+        release.kubectl("delete", "statefulset", "db", "--cascade=orphan")
+        # The API server stores this size as 10752Mi.
+        release.upgrade("storage.size=10.5Gi")
+        release.upgrade()
+        assert release.ready_pods() == after
+
+
+def unstarted(release: Release, writer: Writer) -> None:
+    """Checks that an upgrade can repair a release without any ready pod, but cannot shrink it."""
+    run(*release.helm_command("install", "replicas=5", "image=missing:1", "imagePullPolicy=Never"))
+    release.expect_refusal("no pod is ready", "replicas=3")
+    release.upgrade(f"image={release.chart}:local")
+    writer.start()
+    with writer.step("repair"):
+        assert len(release.ready_pods()) == 5
+
+
+def passes(release: Release, scenario: Scenario) -> bool:
     writer = Writer(release)
     try:
-        release.install()
-        writer.start()
-        maintain(release, writer)
-        return True
+        run("kubectl", "create", "namespace", release.namespace)
+        scenario(release, writer)
     except AssertionError:
         pods = release.kubectl("get", "pods", "--output=wide")
         print(f"{release.namespace}: {traceback.format_exc()}{pods}", flush=True)
         return False
     finally:
         writer.should_stop.set()
+    run("kubectl", "delete", "namespace", release.namespace)
+    return True
 
 
 def main() -> None:
-    releases = [kind(is_secured) for kind in (QuorateRelease, EtcdRelease) for is_secured in (False, True)]
-    chosen = [release for release in releases if release.namespace in sys.argv[1:]] or releases
-    with ThreadPoolExecutor(len(chosen)) as pool:
-        results = list(pool.map(passes, chosen))
+    runs = [
+        (kind(f"{kind.chart}-{scenario.__name__}"), scenario)
+        for scenario in (restore, faults, secured, released, unstarted)
+        for kind in (QuorateRelease, EtcdRelease)
+    ]
+    names = [{release.namespace, scenario.__name__} for release, scenario in runs]
+    if unknown := set(sys.argv[1:]).difference(*names):
+        sys.exit(f"{unknown.pop()} is no scenario. Choose from: {' '.join(sorted(set().union(*names)))}")
+    chosen = [one for one, own in zip(runs, names) if own.intersection(sys.argv[1:])] or runs
+    with ThreadPoolExecutor(CONCURRENT_RELEASES) as pool:
+        results = list(pool.map(lambda one: passes(*one), chosen))
     sys.exit(0 if all(results) else 1)
 
 

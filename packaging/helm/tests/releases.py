@@ -37,14 +37,20 @@ def wait_until(what: str, is_done: Callable[[], object]) -> None:
         time.sleep(1)
 
 
+def current_time() -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
 class Release(ABC):
     """A release named `db` in a namespace of its own."""
 
     chart: str
+    peer_port: int
 
-    def __init__(self, is_secured: bool) -> None:
-        self.is_secured = is_secured
-        self.namespace = self.chart + ("-secured" if is_secured else "")
+    def __init__(self, namespace: str) -> None:
+        self.is_secured = False
+        self.namespace = namespace
+        self.chart_path = ROOT / "packaging/helm" / self.chart
         self.service = f"db.{self.namespace}.svc"
         self.files = Path(tempfile.mkdtemp(dir=Path.home()))
 
@@ -64,7 +70,23 @@ class Release(ABC):
     def remove_last_voters(self) -> None:
         """Removes the voters of pods 3 and 4."""
 
-    def create_secret_files(self) -> list[Path]:
+    @abstractmethod
+    def create_login_files(self) -> list[Path]:
+        """Returns the files that a secured server needs besides the certificates."""
+
+    @abstractmethod
+    def archive_settings(self) -> str:
+        """Returns the content of archive.properties."""
+
+    def create_secret(self, name: str, *files: Path) -> None:
+        """Creates or replaces a Secret."""
+        flags = (f"--from-file={path}" for path in files)
+        secret = self.kubectl("create", "secret", "generic", name, *flags, "--dry-run=client", "--output=json")
+        run("kubectl", "apply", "--filename=-", stdin=secret)
+
+    def create_certificates(self) -> list[Path]:
+        """Creates a CA and a certificate for each pod. The clients use TLS from then on."""
+        self.is_secured = True
         certs = self.files / "certs"
         for index in range(5):
             run(QUORATE, "certs", "--dir", str(certs), "--node", f"{self.host(index)},{self.service}")
@@ -76,23 +98,31 @@ class Release(ABC):
     def kubectl(self, *arguments: str) -> str:
         return run("kubectl", f"--namespace={self.namespace}", *arguments)
 
-    def helm_command(self, verb: str, *values: str) -> list[str]:
-        chart = str(ROOT / "packaging/helm" / self.chart)
-        command = ["helm", verb, "db", chart, f"--namespace={self.namespace}", "--timeout=10m"]
-        command += ["--reuse-values"] if verb == "upgrade" else []
+    def helm_command(self, verb: str, *values: str, values_flag: str = "--reuse-values") -> list[str]:
+        command = ["helm", verb, "db", str(self.chart_path), f"--namespace={self.namespace}", "--timeout=10m"]
+        command += [values_flag] if verb == "upgrade" else [f"--set={value}" for value in TEST_VALUES]
         return command + [f"--set={value}" for value in values]
 
     def install(self, *values: str) -> None:
-        run("kubectl", "create", "namespace", self.namespace)
-        if self.is_secured:
-            files = (f"--from-file={path}" for path in self.create_secret_files())
-            self.kubectl("create", "secret", "generic", "db-files", *files)
-            values += ("secretName=db-files",)
-        run(*self.helm_command("install", *TEST_VALUES, *values))
+        run(*self.helm_command("install", *values))
         self.wait_until_ready(3)
 
     def upgrade(self, *values: str) -> None:
         run(*self.helm_command("upgrade", *values))
+
+    def expect_refusal(self, reason: str, *values: str) -> None:
+        done = attempt(*self.helm_command("upgrade", *values))
+        assert done.returncode != 0 and reason in done.stdout + done.stderr, done
+
+    def wait_for_archive_run(self) -> None:
+        """Waits for the success of a run that begins after this call."""
+        begun = current_time()
+
+        def has_succeeded() -> bool:
+            status = json.loads(self.kubectl("get", "cronjob", "db-archive", "--output=json"))["status"]
+            return begun < status.get("lastScheduleTime", "") <= status.get("lastSuccessfulTime", "")
+
+        wait_until("a run of the archive succeeds", has_succeeded)
 
     def ready_pods(self) -> dict[str, str]:
         """Returns the unique id of each ready pod, by name."""
@@ -118,16 +148,24 @@ class Release(ABC):
 
 class QuorateRelease(Release):
     chart = "quorate"
+    peer_port = 9093
 
-    def create_secret_files(self) -> list[Path]:
+    def create_login_files(self) -> list[Path]:
         users = self.files / "users.txt"
+        users.unlink(missing_ok=True)
         run(QUORATE, "user", "add", "admin", "--file", str(users), stdin="a long password\n")
+        (self.files / "admin.properties").write_text(self.client_settings(self.files / "certs/ca.pem"))
+        return [users, ROOT / "docs/deploy/secured.properties"]
+
+    def archive_settings(self) -> str:
+        return self.client_settings(Path("/etc/quorate/ca.pem"))
+
+    def client_settings(self, ca: Path) -> str:
         login = 'ScramLoginModule required username="admin" password="a long password";'
         settings = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-256", "ssl.truststore.type=PEM"]
-        settings += [f"ssl.truststore.location={self.files}/certs/ca.pem"]
+        settings += [f"ssl.truststore.location={ca}"]
         settings += [f"sasl.jaas.config=org.apache.kafka.common.security.scram.{login}"]
-        (self.files / "admin.properties").write_text("\n".join(settings))
-        return [*super().create_secret_files(), users, ROOT / "docs/deploy/secured.properties"]
+        return "\n".join(settings)
 
     def client_command(self, *arguments: str) -> list[str]:
         command = [QUORATE, *arguments, f"--bootstrap-server={self.service}:9092"]
@@ -152,6 +190,14 @@ class QuorateRelease(Release):
 
 class EtcdRelease(Release):
     chart = "quorate-etcd"
+    peer_port = 2380
+
+    def create_login_files(self) -> list[Path]:
+        return []
+
+    def archive_settings(self) -> str:
+        stores = "ssl.truststore.location=/etc/quorate/ca.pem\nssl.keystore.location=/etc/quorate/node.pem\n"
+        return f"security.protocol=SSL\n{stores}"
 
     def url(self, index: int, port: int) -> str:
         return f"{'https' if self.is_secured else 'http'}://{self.host(index)}:{port}"

@@ -101,8 +101,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     (HELM, "Install", ON_KUBERNETES),
     (HELM, "Upgrade", ON_KUBERNETES),
     (HELM, "Replace a volume or a host", ON_KUBERNETES),
+    (HELM, "Enlarge the volumes", ON_KUBERNETES),
     (HELM, "Grow and shrink", ON_KUBERNETES),
     (HELM, "TLS and logins", ON_KUBERNETES),
+    (HELM, "Continuous backup", ON_KUBERNETES),
+    (HELM, "Restore", ON_KUBERNETES),
     (
         "docs/embedding.md",
         "Change the voters",

@@ -1,35 +1,46 @@
-{{/* The parts of the common templates that are specific to `quorate-etcd`. */}}
+{{/* The parts of the templates that are specific to `quorate-etcd`. */}}
 
-{{- define "server.ports" -}}
+{{- define "quorate-etcd.server.program" }}quorate-etcd{{ end }}
+
+{{- define "quorate-etcd.server.ports" -}}
 client: 2379
 peer: 2380
 metrics: 2381
 {{- end }}
 
-{{- define "server.probePort" }}metrics{{ end }}
+{{- define "quorate-etcd.server.probePort" }}metrics{{ end }}
 
-{{- define "server.args" -}}
-{{- $scheme := ternary "https" "http" (ne .Values.secretName "") }}
-{{- if not (has .Values.clusterState (list "new" "existing")) }}
-{{- fail (printf "clusterState is %v, but must be new or existing" .Values.clusterState) }}
+{{- define "quorate-etcd.server.scheme" }}http{{ if include "quorate-etcd.isSecured" . }}s{{ end }}{{ end }}
+
+{{- define "quorate-etcd.server.clientAddresses" }}
+{{- range $index, $host := include "quorate-etcd.hosts" . | fromJsonArray }}
+{{- if $index }},{{ end }}{{ include "quorate-etcd.server.scheme" $ }}://{{ $host }}:2379
 {{- end }}
+{{- end }}
+
+{{- define "quorate-etcd.server.args" -}}
+{{- if and .Values.secretName .Values.certificateSecretName }}
+{{- fail "secretName and certificateSecretName are two sources of the same certificates. Clear one of them" }}
+{{- end }}
+{{- $name := include "quorate-etcd.name" . }}
+{{- $scheme := include "quorate-etcd.server.scheme" . }}
 {{- $members := list }}
-{{- range $index, $host := include "pod.hosts" . | fromJsonArray }}
-{{- $members = append $members (printf "%s-%d=%s://%s:2380" $.Release.Name $index $scheme $host) }}
+{{- range $index, $host := include "quorate-etcd.hosts" . | fromJsonArray }}
+{{- $members = append $members (printf "%s-%d=%s://%s:2380" $name $index $scheme $host) }}
 {{- end -}}
-- --name={{ .Release.Name }}-$(POD_INDEX)
+- --name={{ $name }}-$(POD_INDEX)
 - --data-dir=/var/lib/quorate-etcd/data
 - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
 - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
 - --listen-metrics-urls=http://0.0.0.0:2381
-- --advertise-client-urls={{ $scheme }}://{{ include "pod.ownHost" . }}:2379
-- --initial-advertise-peer-urls={{ $scheme }}://{{ include "pod.ownHost" . }}:2380
+- --advertise-client-urls={{ $scheme }}://{{ include "quorate-etcd.ownHost" . }}:2379
+- --initial-advertise-peer-urls={{ $scheme }}://{{ include "quorate-etcd.ownHost" . }}:2380
 - --initial-cluster={{ join "," $members }}
 - --initial-cluster-state={{ .Values.clusterState }}
-- --initial-cluster-token={{ include "quorum.name" . }}
+- --initial-cluster-token={{ include "quorate-etcd.quorumName" . }}
 - --quorate=quorum.founding=all
 - --quorate=admin.listener=:9644
-{{- if .Values.secretName }}
+{{- if include "quorate-etcd.isSecured" . }}
 {{- range list "" "peer-" }}
 - --{{ . }}cert-file=/etc/quorate/node.pem
 - --{{ . }}key-file=/etc/quorate/node.pem
@@ -39,10 +50,13 @@ metrics: 2381
 {{- end }}
 {{- end }}
 
-{{/* The files that each pod needs from the Secret, besides its own certificate. */}}
-{{- define "server.secretFiles" }}ca.pem{{ end }}
+{{/* The files that each pod needs from secretName, besides the certificates. */}}
+{{- define "quorate-etcd.server.secretFiles" }}[]{{ end }}
+
+{{/* The files that the archiver gets from certificateSecretName. It connects as a peer. */}}
+{{- define "quorate-etcd.server.archiveCertificates" }}["ca.pem", "node.pem"]{{ end }}
 
 {{/* The flag with which `quorate archive update` finds the cluster. */}}
-{{- define "server.archiveSource" -}}
---bootstrap-controller={{ include "pod.hosts" . | fromJsonArray | join ":2380," }}:2380
+{{- define "quorate-etcd.server.archiveSource" -}}
+--bootstrap-controller={{ include "quorate-etcd.hosts" . | fromJsonArray | join ":2380," }}:2380
 {{- end }}

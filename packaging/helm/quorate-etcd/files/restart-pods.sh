@@ -1,27 +1,9 @@
+# Generated from packaging/helm/quorate/files/restart-pods.sh by packaging/helm/generate. Do not edit.
 # Restarts the outdated pods of a StatefulSet, one at a time, without ever ending the majority.
 #
 # A pod that is down anyway is replaced first, because the upgrade may repair it. A ready pod is
 # evicted only while all pods are ready, and the disruption budget enforces that too. So the script
 # waits for as long as a voter stays down.
-#
-# The Job sets RELEASE, NAMESPACE, REPLICAS and SETTLE_SECONDS.
-set -u
-account=/var/run/secrets/kubernetes.io/serviceaccount
-case $KUBERNETES_SERVICE_HOST in
-*:*) server=https://[$KUBERNETES_SERVICE_HOST]:$KUBERNETES_SERVICE_PORT ;;
-*) server=https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT ;;
-esac
-pods=$server/api/v1/namespaces/$NAMESPACE/pods
-
-call_api() {
-  curl --silent --fail --globoff --max-time 10 --cacert $account/ca.crt \
-    --header "Authorization: Bearer $(cat $account/token)" --header 'Content-Type: application/json' "$@"
-}
-
-# Usage: field NAME JSON. Prints the first string or number with that name.
-field() {
-  echo "$2" | grep -o "\"$1\":\"\?[^\",}]*" | sed -n '1s/.*[:"]//p'
-}
 
 is_ready() {
   echo "$1" | grep -o '{[^{}]*"type":"Ready"[^{}]*}' | grep -q '"status":"True"'
@@ -36,11 +18,11 @@ say() {
 # `broken` to a pod that needs a restart and is not ready.
 inspect_pods() {
   unready='' outdated='' broken=''
-  set=$(call_api "$server/apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$RELEASE?pretty=false") || return
+  set=$(call_api "$stateful_set?pretty=false") || return
   [ "$(field observedGeneration "$set")" = "$(field generation "$set")" ] || return
   revision=$(field updateRevision "$set")
   for index in $(seq 0 $((REPLICAS - 1))); do
-    name=$RELEASE-$index
+    name=$NAME-$index
     if ! pod=$(call_api "$pods/$name?pretty=false") || [ -n "$(field deletionTimestamp "$pod")" ]; then
       unready=$name
     elif [ "$(field controller-revision-hash "$pod")" = "$revision" ]; then

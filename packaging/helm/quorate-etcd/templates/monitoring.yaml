@@ -1,14 +1,14 @@
-{{- $job := printf "quorate/%s/%s" .Release.Namespace .Release.Name }}
+{{- /* Generated from packaging/helm/quorate/templates/monitoring.yaml by packaging/helm/generate. Do not edit. */ -}}
+{{- $name := include "quorate-etcd.name" . }}
+{{- $job := printf "quorate/%s/%s" .Release.Namespace $name }}
 {{- if .Values.monitoring.podMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate-etcd.monitoringMetadata" (list . $name) | nindent 2 }}
 spec:
   selector:
-    matchLabels:
-      {{ include "pod.labels" . }}
+    matchLabels: {{ include "quorate-etcd.selector" . }}
   podMetricsEndpoints:
     - port: admin
       interval: 15s
@@ -20,8 +20,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}-pods
-  namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate-etcd.monitoringMetadata" (list . (print $name "-pods")) | nindent 2 }}
 spec:
   groups:
     - name: quorate-pods
@@ -31,7 +30,7 @@ spec:
           for: 5m
           labels: {severity: critical}
           annotations:
-            summary: No pod of {{ .Release.Name }} runs in the namespace {{ .Release.Namespace }}.
+            summary: No pod of {{ $name }} runs in the namespace {{ .Release.Namespace }}.
             description: See the events of its StatefulSet and of its pending pods.
 {{- end }}
 {{- if .Values.monitoring.rules }}
@@ -39,8 +38,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate-etcd.monitoringMetadata" (list . $name) | nindent 2 }}
 spec:
   {{- .Files.Get "files/alerts.yml" | nindent 2 }}
 {{- end }}

@@ -1,16 +1,15 @@
+{{- $name := include "quorate.name" . -}}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate.metadata" (list . $name) | nindent 2 }}
 spec:
   clusterIP: None
   # Voters become ready only after an election, so their DNS names must resolve before they are ready.
   publishNotReadyAddresses: true
-  selector:
-    {{ include "pod.labels" . }}
+  selector: {{ include "quorate.selector" . }}
   ports:
-    {{- range $name, $port := include "server.ports" . | fromYaml }}
+    {{- range $name, $port := include "quorate.server.ports" . | fromYaml }}
     - {name: {{ $name }}, port: {{ $port }}}
     {{- end }}
     - {name: admin, port: 9644}
@@ -18,10 +17,8 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate.metadata" (list . $name) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels:
-      {{ include "pod.labels" . }}
+    matchLabels: {{ include "quorate.selector" . }}

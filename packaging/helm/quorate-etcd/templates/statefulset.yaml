@@ -1,0 +1,143 @@
+{{- /* Generated from packaging/helm/quorate/templates/statefulset.yaml by packaging/helm/generate. Do not edit. */ -}}
+{{- include "quorate-etcd.checkClaimTemplate" . }}
+{{- $name := include "quorate-etcd.name" . }}
+{{- $program := include "quorate-etcd.server.program" . }}
+{{- $voters := dict "matchLabels" (include "quorate-etcd.selector" . | fromJson) }}
+{{- $restoreArgs := include "quorate-etcd.restoreArgs" . | trim }}
+{{- $secretFiles := include "quorate-etcd.server.secretFiles" . | fromJsonArray }}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- if .Values.antiAffinity }}
+{{- $rules := $affinity.podAntiAffinity | default dict }}
+{{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $voters }}
+{{- $_ := set $affinity "podAntiAffinity" (set $rules $key (append (get $rules $key | default list) $apart)) }}
+{{- end -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "quorate-etcd.metadata" (list . $name) | nindent 2 }}
+spec:
+  serviceName: {{ quote $name }}
+  replicas: {{ .Values.replicas }}
+  # Start all pods at once, because the first voter cannot become ready without the others.
+  podManagementPolicy: Parallel
+  # With Parallel, a rolling update would stop a second voter while one is already down. It ignores
+  # the disruption budget too. The Job in rollout.yaml therefore evicts the pods instead.
+  updateStrategy:
+    type: OnDelete
+  selector:
+    matchLabels: {{ include "quorate-etcd.nameSelector" . }}
+  template:
+    metadata: {{ include "quorate-etcd.podMetadata" (list . (include "quorate-etcd.voterLabels" . | fromJson)) }}
+    spec:
+      {{- include "quorate-etcd.serviceAccount" . | nindent 6 }}
+      {{- include "quorate-etcd.podSpec" (list . true) | nindent 6 }}
+      {{- with $affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ hasKey . "labelSelector" | ternary . (merge (dict "labelSelector" $voters) .) | toJson }}
+        {{- end }}
+      {{- end }}
+      containers:
+        - name: {{ $program }}
+          {{- include "quorate-etcd.container" (list . .Values.image) | nindent 10 }}
+          args:
+            {{- include "quorate-etcd.server.args" . | nindent 12 }}
+            {{- with $restoreArgs }}
+            {{- nindent 12 . }}
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ toJson . }}
+            {{- end }}
+          env:
+            - name: POD_INDEX
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+          {{- with and $restoreArgs (.Values.archive).bucketSecretName }}
+          # A voter that has data must start without this Secret.
+          envFrom:
+            - secretRef: {name: {{ quote . }}, optional: true}
+          {{- end }}
+          ports:
+            {{- range $name, $port := include "quorate-etcd.server.ports" . | fromYaml }}
+            - {name: {{ $name }}, containerPort: {{ $port }}}
+            {{- end }}
+            - {name: admin, containerPort: 9644}
+          # The probes use plain HTTP, so they need no certificate or login. A start may take an hour
+          # to load a large snapshot, or a day to restore an archive.
+          startupProbe:
+            httpGet: {path: /livez, port: {{ include "quorate-etcd.server.probePort" . }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: {{ empty $restoreArgs | ternary 1800 43200 }}
+          livenessProbe:
+            httpGet: {path: /livez, port: {{ include "quorate-etcd.server.probePort" . }}}
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /readyz, port: {{ include "quorate-etcd.server.probePort" . }}}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/{{ $program }}}
+            {{- if .Values.certificateSecretName }}
+            # Kubernetes updates a mounted directory, so a node sees a renewed certificate.
+            - {name: secrets, mountPath: /etc/quorate, readOnly: true}
+            {{- else if .Values.secretName }}
+            # The files are mounted one by one, so that a container cannot read other nodes' keys.
+            - name: secrets
+              mountPath: /etc/quorate/node.pem
+              subPathExpr: {{ include "quorate-etcd.ownHost" . }}.pem
+              readOnly: true
+            {{- range prepend $secretFiles "ca.pem" }}
+            - name: secrets
+              mountPath: /etc/quorate/{{ . }}
+              subPath: {{ . }}
+              readOnly: true
+            {{- end }}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      {{- if or (include "quorate-etcd.isSecured" .) .Values.extraVolumes }}
+      volumes:
+        {{- /* The mode is 0440 in octal. The files belong to root, and the node reads them through fsGroup. */}}
+        {{- if .Values.certificateSecretName }}
+        - name: secrets
+          projected:
+            defaultMode: 288
+            sources:
+              - {{ include "quorate-etcd.certificateSource" (list . (list "ca.pem" "node.pem")) }}
+              {{- with $secretFiles }}
+              - secret:
+                  name: {{ required (printf "certificateSecretName also needs secretName, for %s" (join " and " .)) $.Values.secretName | quote }}
+                  items:
+                    {{- range . }}
+                    - {key: {{ . }}, path: {{ . }}}
+                    {{- end }}
+              {{- end }}
+        {{- else if .Values.secretName }}
+        - name: secrets
+          secret:
+            secretName: {{ quote .Values.secretName }}
+            defaultMode: 288
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+      {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ quote .Values.storage.size }}

@@ -1,0 +1,121 @@
+{{- if (.Values.archive).enabled }}
+{{- $archive := .Values.archive }}
+{{- $claim := printf "%s-archive" (include "quorate.name" .) }}
+{{- $name := include "quorate.boundedName" (list . "-archive" 52) }}
+{{- $isSecured := include "quorate.isSecured" . }}
+{{- if and $archive.bucket $archive.existingClaim }}
+{{- fail "archive.bucket and archive.existingClaim are two places for one archive. Clear one of them" }}
+{{- end }}
+{{- if not (or $archive.bucket $archive.existingClaim) }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  {{- include "quorate.metadata" (list . $claim) | nindent 2 }}
+  annotations:
+    # The archive must outlast an uninstall, which may be the mistake that it is for.
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with $archive.className }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources:
+    requests:
+      storage: {{ quote $archive.size }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  {{- include "quorate.metadata" (list . $name) | nindent 2 }}
+spec:
+  schedule: {{ quote $archive.schedule }}
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1
+  jobTemplate:
+    spec:
+      # The next scheduled run is the retry.
+      backoffLimit: 0
+      # A pod that never starts would block all later runs, so the deadline deletes it. A running
+      # command is process 1 and has no signal handler, so it ignores the deadline's SIGTERM, and
+      # has the whole grace period to finish a large base. Its own timeouts end it if it stalls.
+      activeDeadlineSeconds: 600
+      template:
+        metadata: {{ include "quorate.podMetadata" (list . dict) }}
+        spec:
+          terminationGracePeriodSeconds: 86400
+          restartPolicy: Never
+          {{- include "quorate.serviceAccount" . | nindent 10 }}
+          {{- include "quorate.podSpec" (list . false) | nindent 10 }}
+          containers:
+            - name: archive
+              {{- include "quorate.container" (list . ($archive.image | default .Values.image)) | nindent 14 }}
+              args:
+                - archive
+                - update
+                - {{ $archive.bucket | default "/archive" | include "quorate.literal" }}
+                - {{ print "--keep=" $archive.keep | quote }}
+                - {{ include "quorate.server.archiveSource" . }}
+                {{- if $isSecured }}
+                - --command-config=/etc/quorate/archive.properties
+                {{- end }}
+                {{- range $archive.extraArgs }}
+                - {{ include "quorate.literal" . }}
+                {{- end }}
+              {{- with and $archive.bucket $archive.bucketSecretName }}
+              envFrom:
+                - secretRef: {name: {{ quote . }}}
+              {{- end }}
+              resources: {{ $archive.resources | default (dict "requests" (dict "cpu" "50m" "memory" "64Mi")) | toJson }}
+              volumeMounts:
+                {{- if not $archive.bucket }}
+                - {name: archive, mountPath: /archive}
+                {{- end }}
+                {{- if $isSecured }}
+                - {name: secrets, mountPath: /etc/quorate, readOnly: true}
+                {{- end }}
+                {{- range .Values.extraVolumeMounts }}
+                - {{ toJson . }}
+                {{- end }}
+          volumes:
+            {{- if not $archive.bucket }}
+            - name: archive
+              persistentVolumeClaim:
+                claimName: {{ $archive.existingClaim | default $claim | quote }}
+            {{- end }}
+            {{- if $isSecured }}
+            - name: secrets
+              projected:
+                defaultMode: 288
+                sources:
+                  {{- if .Values.certificateSecretName }}
+                  - {{ include "quorate.certificateSource" (list . (include "quorate.server.archiveCertificates" . | fromJsonArray)) }}
+                  {{- end }}
+                  - secret:
+                      name: {{ required "a secured release needs archive.secretName" $archive.secretName | quote }}
+            {{- end }}
+            {{- range .Values.extraVolumes }}
+            - {{ toJson . }}
+            {{- end }}
+{{- if .Values.monitoring.podMonitor }}
+{{- $labels := printf "{namespace=%q, cronjob=%q}" .Release.Namespace $name }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  {{- include "quorate.monitoringMetadata" (list . $name) | nindent 2 }}
+spec:
+  groups:
+    - name: quorate-archive
+      rules:
+        - alert: QuorateArchiveJobStopped
+          # The metric comes from kube-state-metrics, and is absent until a run has succeeded.
+          expr: absent(time() - kube_cronjob_status_last_successful_time{{ $labels }} < {{ int $archive.alertAfterSeconds }})
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: The archive of {{ include "quorate.name" . }} in the namespace {{ .Release.Namespace }} is not being updated.
+            description: See the log and the events of the last Job of the CronJob {{ $name }}.
+{{- end }}
+{{- end }}

@@ -1,0 +1,303 @@
+#!/usr/bin/python3 -B
+"""Checks what Helm renders from both charts. operations.py checks what a cluster does with it."""
+
+import json
+import shutil
+import subprocess
+import tempfile
+import unittest
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+ROOT = Path(__file__).resolve().parents[3]
+CHARTS = [ROOT / "packaging/helm" / name for name in ("quorate", "quorate-etcd")]
+Objects = dict[tuple[str, str], Any]
+
+ALL_OBJECTS = "{archive: {enabled: true}, monitoring: {podMonitor: true, rules: true}}"
+TIME = "2027-01-31T14:05:00Z"
+BY_NAME = {"app.kubernetes.io/name": "db"}
+EXACT = {**BY_NAME, "quorate/voter-of": "db"}
+
+# The values that --reuse-values passes on from a release of 0.7.0, in place of today's defaults.
+RELEASED_VALUES = """
+    image clusterState replicas secretName seccompProfile antiAffinity nodeSelector tolerations storage
+    resources extraArgs rollout.enabled rollout.image rollout.settleSeconds archive.enabled archive.image
+    archive.schedule archive.keep archive.size archive.className archive.existingClaim archive.secretName
+    archive.alertAfterSeconds monitoring.podMonitor monitoring.rules
+""".split()
+
+
+class Refused(Exception):
+    """Helm has refused to render a chart."""
+
+
+def helm(*arguments: Any) -> str:
+    done = subprocess.run(["helm", *map(str, arguments)], capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise Refused(done.stdout + done.stderr)
+    return done.stdout
+
+
+def parse(text: str) -> Objects:
+    """Returns the objects other than the namespace, by kind and name."""
+    listed = [one for one in yaml.load_all(text, yaml.CSafeLoader) if one and one["kind"] != "Namespace"]
+    objects = {(one["kind"], one["metadata"]["name"]): one for one in listed}
+    assert len(objects) == len(listed), "two objects have the same kind and name"
+    return objects
+
+
+def render(chart: Path, *files: str, release: str = "db", namespace: str = "prod") -> Objects:
+    """Renders a chart with values files that have these texts."""
+    with tempfile.TemporaryDirectory() as scratch:
+        flags = [f"--namespace={namespace}", "--kube-version=1.28.0"]
+        for number, text in enumerate(files):
+            Path(scratch, str(number)).write_text(text)
+            flags.append(f"--values={scratch}/{number}")
+        return parse(helm("template", release, chart, *flags))
+
+
+def pods(objects: Objects) -> dict[str, Any]:
+    """Returns each pod template, by the name of its owner."""
+    owners = (one for (kind, _), one in objects.items() if kind in ("StatefulSet", "Job", "CronJob"))
+    return {one["metadata"]["name"]: one["spec"].get("jobTemplate", one)["spec"]["template"] for one in owners}
+
+
+def container(objects: Objects, owner: str = "db") -> Any:
+    return pods(objects)[owner]["spec"]["containers"][0]
+
+
+def selectors(objects: Objects) -> Iterator[Any]:
+    """Yields all selectors except that of the StatefulSet."""
+    yield objects["Service", "db"]["spec"]["selector"]
+    for kind in "PodDisruptionBudget", "PodMonitor":
+        yield objects[kind, "db"]["spec"]["selector"]["matchLabels"]
+    rules = pods(objects)["db"]["spec"]["affinity"]["podAntiAffinity"]
+    yield rules["requiredDuringSchedulingIgnoredDuringExecution"][-1]["labelSelector"]["matchLabels"]
+
+
+class Repository(unittest.TestCase):
+    def test_generated_files_are_current(self) -> None:
+        subprocess.run([ROOT / "packaging/helm/generate", "--check"], check=True)
+
+    def test_plain_manifests_equal_the_chart(self) -> None:
+        for name, values in {"kubernetes.yaml": "", "kubernetes-secured.yaml": "secretName: quorate-files"}.items():
+            # `kubectl apply` has no check that could keep an exact selector away from older pods.
+            common = "{rollout: {enabled: false}, selectors: name}"
+            rendered = render(CHARTS[0], common, values, release="quorate", namespace="quorate")
+            self.assertEqual(parse((ROOT / "docs/deploy" / name).read_text()), rendered, name)
+
+    def test_both_charts_work_as_dependencies_of_one_chart_and_under_an_alias(self) -> None:
+        with tempfile.TemporaryDirectory() as scratch:
+            dependencies = [
+                {"name": chart.name, "version": "*", "alias": alias, "condition": f"{alias}.enabled"}
+                for chart, alias in zip(CHARTS, ("log", "store"))
+            ]
+            parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": dependencies}
+            Path(scratch, "Chart.yaml").write_text(json.dumps(parent))
+            helm("package", *CHARTS, f"--destination={scratch}/charts")
+            values: dict[str, Any] = {"global": {"team": "a"}}
+            expected = {}
+            for chart, alias in zip(CHARTS, ("log", "store")):
+                values[alias] = {"enabled": True, "fullnameOverride": alias, **yaml.safe_load(ALL_OBJECTS)}
+                expected |= render(chart, ALL_OBJECTS, release=alias)
+            self.assertEqual(render(Path(scratch), json.dumps(values), release="shop"), expected)
+
+    def test_values_that_only_one_server_has(self) -> None:
+        quorate, etcd = CHARTS
+        for chart, key, flag in (quorate, "beforeOffset", "--before-offset"), (etcd, "revision", "--revision"):
+            values = f"restore: {{from: /backup, {key}: 2000000000000001}}"
+            self.assertIn(f"{flag}=2000000000000001", container(render(chart, values))["args"])
+            self.assertRaisesRegex(Refused, "several moments", render, chart, values, f"restore: {{time: {TIME}}}")
+        for chart, values, reason in [
+            (quorate, "clusterState: new", "clusterState"),
+            (quorate, "certificateSecretName: a", "needs secretName"),
+            (etcd, "clusterState: exists", "clusterState"),
+            (etcd, "{certificateSecretName: a, secretName: b}", "Clear one"),
+            (etcd, "archive: {enabled: true, image: ''}", "image"),
+        ]:
+            self.assertRaisesRegex(Refused, reason, render, chart, values)
+
+
+class QuorateChart(unittest.TestCase):
+    chart = CHARTS[0]
+    certificate_values = "{certificateSecretName: issued, secretName: files}"
+
+    def test_copy_without_links_renders_the_same(self) -> None:
+        def links(folder: str, names: list[str]) -> list[str]:
+            return [name for name in names if Path(folder, name).is_symlink()]
+
+        with tempfile.TemporaryDirectory() as scratch:
+            copy = shutil.copytree(self.chart, Path(scratch, "chart"), ignore=links)
+            helm("lint", "--strict", "--kube-version=1.28.0", copy)
+            objects = render(copy, ALL_OBJECTS)
+        self.assertEqual(objects, render(self.chart, ALL_OBJECTS))
+        alerts = yaml.safe_load((ROOT / "packaging/monitoring/alerts.yml").read_text())
+        self.assertEqual(objects["PrometheusRule", "db"]["spec"], alerts)
+
+    def test_wrong_values_are_refused_by_name(self) -> None:
+        for values, reason in {
+            "secretname: files": "secretname",
+            "image: {tag: 0.7.0}": "image",
+            "replicas: 4": "replicas",
+            "antiAffinity: 'false'": "antiAffinity",
+            "storage: {size: 10}": "size",
+            "storage: {size: 10GB}": "size",
+            "storage: {storageClass: fast}": "storageClass",
+            "resources: {request: {cpu: 1}}": "request",
+            "podSecurityContext: {runAsuser: 1}": "runAsuser",
+            "extraArgs: --set=a=b": "extraArgs",
+            "nodeSelector: {ssd: true}": "ssd",
+            "podLabels: {app.kubernetes.io/name: other}": "app.kubernetes.io/name",
+            "rollout: {settleSeconds: 35s}": "settleSeconds",
+            "archive: {alertAfterSeconds: 2h}": "alertAfterSeconds",
+            "archive: {keep: 7}": "keep",
+            "archive: {keep: }": "keep",
+            "archive: {bucket: backups/db}": "bucket",
+            "archive: {enabled: true, bucket: 's3://a', existingClaim: b}": "Clear one",
+            "{archive: {enabled: true}, secretName: files}": "needs archive.secretName",
+            "restore: {time: 10m ago, from: /backup}": "time",
+            "restore: {time: '2027-01-31 14:05', from: /backup}": "time",
+            f"restore: {{time: {TIME}}}": "needs an archive",
+            "restore: {from: /backup}": "no moment",
+        }.items():
+            with self.subTest(values):
+                self.assertRaisesRegex(Refused, reason, render, self.chart, values)
+
+    def test_key_without_a_value_means_none(self) -> None:
+        empty = "secretName:\ncertificateSecretName:\npodLabels:\ntolerations:\naffinity:\nrestore:\nextraArgs:"
+        self.assertEqual(render(self.chart, ALL_OBJECTS, empty), render(self.chart, ALL_OBJECTS))
+
+    def test_text_stays_text(self) -> None:
+        text = "a: \"b\" # {{ .c }} 'd' \\ \u00e9\n$(HOME) $$"
+        archive = {"bucket": "s3://a/b: #$(HOME)", "extraArgs": [text], "alertAfterSeconds": 1000000}
+        values = {"extraArgs": [text], "podAnnotations": {"note": text}, "archive": archive}
+        values |= {"podLabels": {"no": "1"}, "priorityClassName": "null", "storage": {"className": "010"}}
+        objects = render(self.chart, ALL_OBJECTS, json.dumps(values), release="on", namespace="123")
+        self.assertEqual({one["metadata"]["namespace"] for one in objects.values()}, {"123"})
+        voters = objects["StatefulSet", "on"]["spec"]
+        self.assertEqual(voters["serviceName"], "on")
+        self.assertEqual(voters["volumeClaimTemplates"][0]["spec"]["storageClassName"], "010")
+        self.assertEqual(voters["template"]["spec"]["priorityClassName"], "null")
+        labels = {"app.kubernetes.io/name": "on", "quorate/voter-of": "on", "no": "1"}
+        self.assertEqual(voters["template"]["metadata"], {"annotations": {"note": text}, "labels": labels})
+        self.assertEqual(container(objects, "on")["args"][-1], text)
+        arguments = container(objects, "on-archive")["args"]
+        self.assertEqual([arguments[2], arguments[-1]], ["s3://a/b: #$$(HOME)", text.replace("$", "$$")])
+        self.assertIn("< 1000000)", json.dumps(objects["PrometheusRule", "on-archive"]))
+
+    def test_release_name_works_or_is_refused(self) -> None:
+        lengths_max = {"CronJob": 52, "StatefulSet": 52, "Job": 63}
+        seen: set[tuple[str, str]] = set()
+        for release in "a" * 44, "a" * 45, "a" * 51 + "b", "a" * 51 + "c":
+            objects = render(self.chart, ALL_OBJECTS, release=release)
+            self.assertEqual([key for key in objects if len(key[1]) > lengths_max.get(key[0], 253)], [])
+            self.assertIn(("PersistentVolumeClaim", f"{release}-archive"), objects)
+            self.assertFalse(seen & objects.keys())
+            seen |= objects.keys()
+        self.assertIn(("CronJob", "a" * 44 + "-archive"), seen)
+        for release in "a" * 53, "1", "my.db":
+            self.assertRaisesRegex(Refused, "fullnameOverride", render, self.chart, release=release)
+        self.assertEqual(render(self.chart, "fullnameOverride: db", release="my.db"), render(self.chart))
+
+    def test_new_release_selects_only_its_voters(self) -> None:
+        objects = render(self.chart, ALL_OBJECTS)
+        self.assertEqual(list(selectors(objects)), [EXACT] * 4)
+        labelled = {name: pod["metadata"] for name, pod in pods(objects).items() if pod["metadata"]}
+        self.assertEqual(labelled, {"db": {"labels": EXACT}})
+
+    def test_reused_values_keep_the_selectors_and_the_claim_template(self) -> None:
+        def released(values: dict[str, Any], prefix: str = "") -> dict[str, Any]:
+            kept = {key: value for key, value in values.items() if prefix + key in RELEASED_VALUES}
+            parts = {key: released(value, f"{key}.") for key, value in values.items() if isinstance(value, dict)}
+            return {key: part for key, part in parts.items() if part} | kept
+
+        with tempfile.TemporaryDirectory() as scratch:
+            copy = shutil.copytree(self.chart, Path(scratch, "chart"))
+            defaults = yaml.safe_load((copy / "values.yaml").read_text())
+            (copy / "values.yaml").write_text(json.dumps(released(defaults)))
+            objects = render(copy, ALL_OBJECTS)
+            self.assertEqual(render(copy, ALL_OBJECTS, "selectors: exact"), render(self.chart, ALL_OBJECTS))
+        self.assertEqual(list(selectors(objects)), [BY_NAME] * 4)
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}
+        immutable = {"selector": {"matchLabels": BY_NAME}, "serviceName": "db", "podManagementPolicy": "Parallel"}
+        immutable["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+        for rendered in objects, render(self.chart):
+            self.assertEqual({key: rendered["StatefulSet", "db"]["spec"][key] for key in immutable}, immutable)
+
+    def test_every_pod_gets_the_common_values(self) -> None:
+        spec = {"imagePullSecrets": [{"name": "login"}], "nodeSelector": {"a": "b"}, "priorityClassName": "high"}
+        spec["tolerations"] = [{"operator": "Exists"}]
+        affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}}
+        values = {"podLabels": {"team": "a"}, "podAnnotations": {"c": "d"}, "imagePullPolicy": "Never"}
+        values |= {"openshift": True, "podSecurityContext": {"fsGroupChangePolicy": "Always"}, "affinity": affinity}
+        templates = pods(render(self.chart, ALL_OBJECTS, json.dumps(spec | values)))
+        self.assertEqual(len(templates), 4)
+        context = {"runAsNonRoot": True, "fsGroupChangePolicy": "Always", "seccompProfile": {"type": "RuntimeDefault"}}
+        for pod in templates.values():
+            self.assertEqual({key: pod["spec"][key] for key in spec}, spec)
+            self.assertEqual((pod["metadata"]["labels"]["team"], pod["metadata"]["annotations"]), ("a", {"c": "d"}))
+            self.assertEqual(pod["spec"]["securityContext"], context)
+            self.assertEqual(pod["spec"]["affinity"]["nodeAffinity"], affinity["nodeAffinity"])
+            self.assertEqual(pod["spec"]["containers"][0]["imagePullPolicy"], "Never")
+
+    def test_placement_rules_add_to_those_of_the_chart(self) -> None:
+        key, rule = "requiredDuringSchedulingIgnoredDuringExecution", {"topologyKey": "rack"}
+        zones = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+        own = {**zones, "labelSelector": {"matchLabels": {"a": "b"}}}
+        values = {"affinity": {"podAntiAffinity": {key: [rule]}}, "topologySpreadConstraints": [zones, own]}
+        templates = pods(render(self.chart, ALL_OBJECTS, json.dumps(values)))
+        voters = templates.pop("db")["spec"]
+        rules = voters["affinity"]["podAntiAffinity"][key]
+        self.assertEqual([one["topologyKey"] for one in rules], ["rack", "kubernetes.io/hostname"])
+        self.assertEqual(voters["topologySpreadConstraints"], [{**zones, "labelSelector": {"matchLabels": EXACT}}, own])
+        self.assertFalse(any("affinity" in job["spec"] for job in templates.values()))
+
+    def test_monitoring_objects_get_their_labels(self) -> None:
+        objects = render(self.chart, ALL_OBJECTS, "monitoring: {labels: {release: stack}}").values()
+        labels = [one["metadata"]["labels"] for one in objects if one["apiVersion"].startswith("monitoring")]
+        self.assertEqual(labels, [{"release": "stack"}] * 4)
+
+    def test_bucket_needs_no_claim_and_reaches_the_voters_only_for_a_restore(self) -> None:
+        bucket = "archive: {enabled: true, bucket: 's3://a/b', bucketSecretName: keys}"
+        objects = render(self.chart, bucket, "restore: {extraArgs: [--chain=1]}")
+        self.assertNotIn("ersistentVolumeClaim", json.dumps(list(objects.values())))
+        self.assertEqual(container(objects, "db-archive")["envFrom"], [{"secretRef": {"name": "keys"}}])
+        self.assertEqual(container(objects), container(render(self.chart)))
+        voter = container(render(self.chart, bucket, f"restore: {{time: {TIME}, extraArgs: [--chain=1]}}"))
+        self.assertEqual(voter["args"][-3:], ["--from-archive=s3://a/b", f"--time={TIME}", "--chain=1"])
+        self.assertEqual(voter["envFrom"], [{"secretRef": {"name": "keys", "optional": True}}])
+
+    def test_every_mount_has_a_volume(self) -> None:
+        extra = "{extraVolumes: [{name: ca, emptyDir: {}}], extraVolumeMounts: [{name: ca, mountPath: /ca}]}"
+        for secrets in "", "secretName: files", self.certificate_values:
+            templates = pods(render(self.chart, ALL_OBJECTS, extra, secrets, "archive: {secretName: login}"))
+            for name, own in ("db", "data"), ("db-archive", "archive"):
+                spec = templates[name]["spec"]
+                mounted = {mount["name"] for mount in spec["containers"][0]["volumeMounts"]}
+                self.assertEqual(mounted, {own, "ca", *(["secrets"] if secrets else [])})
+                self.assertEqual(mounted - {"data"}, {volume["name"] for volume in spec["volumes"]})
+
+    def test_slow_start_and_long_archive_run_have_time(self) -> None:
+        objects = render(self.chart, ALL_OBJECTS)
+        probe = container(objects)["startupProbe"]
+        self.assertGreaterEqual(probe["periodSeconds"] * probe["failureThreshold"], 3600)
+        job = objects["CronJob", "db-archive"]["spec"]["jobTemplate"]["spec"]
+        self.assertLess(job["activeDeadlineSeconds"], 900)
+        self.assertGreaterEqual(job["template"]["spec"]["terminationGracePeriodSeconds"], 86400)
+
+    def test_argo_cd_restarts_the_pods_without_waiting_for_their_health(self) -> None:
+        annotations = {name: one["metadata"].get("annotations") for (_, name), one in render(self.chart).items()}
+        hooks = {name: one["argocd.argoproj.io/hook"] for name, one in annotations.items() if one}
+        self.assertEqual(hooks, {"db-check": "PreSync", "db-check-voters": "PreSync", "db-restart-pods": "Sync"})
+
+
+class EtcdChart(QuorateChart):
+    chart = CHARTS[1]
+    certificate_values = "certificateSecretName: issued"
+
+
+if __name__ == "__main__":
+    unittest.main()
