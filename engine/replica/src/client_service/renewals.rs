@@ -46,6 +46,11 @@ struct Renewal {
 
 impl Renewal {
     fn into_answer(self, error: Option<RenewalError>) -> Answer {
+        // Leaving out the topic saves three quarters of the bytes that an idle fleet receives.
+        if error.is_none() && self.refused.is_empty() {
+            let response = ProduceResponse::default();
+            return self.requester.to_client_response(response.into());
+        }
         let refused = self.refused.into_iter().filter(|_| error.is_none());
         let record_errors = refused.map(|(batch_index, refusal)| RecordError {
             batch_index,

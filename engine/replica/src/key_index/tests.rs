@@ -28,12 +28,28 @@ impl IndexedLog {
     fn write(&mut self, key: impl AsRef<[u8]>, has_value: bool) {
         let mut batch = BatchKeys::default();
         batch.average_record_bytes = RECORD_BYTES as u64;
-        batch.push(self.hasher, key.as_ref(), 0, has_value, None);
+        let ttl_ms = Self::has_ttl(self.records.len()).then_some(1_000);
+        batch.push(self.hasher, key.as_ref(), 0, has_value, ttl_ms);
         self.index
             .apply_key_changes(self.index.indexed_end_offset(), &batch, &batch.key_changes);
         self.index
             .advance_indexed_end(self.index.indexed_end_offset());
         self.records.push((key.as_ref().to_vec(), has_value));
+    }
+
+    fn has_ttl(offset: usize) -> bool {
+        offset.is_multiple_of(3)
+    }
+
+    fn assert_ttls_are_right(&self) {
+        let is_live = |offset: usize, key: &[u8]| {
+            self.index.get(self.hasher.hash(key)) == Some(Offset(offset as i64))
+        };
+        let keys = self.records.iter().map(|(key, _)| &key[..]).enumerate();
+        let expected = keys.filter(|&(at, key)| is_live(at, key) && Self::has_ttl(at));
+        let values = self.index.expiring.values_in(Offset(0)..Offset(i64::MAX));
+        let actual = values.map(|(offset, value)| (offset.0 as usize, &*value.key));
+        assert_eq!(Vec::from_iter(actual), Vec::from_iter(expected));
     }
 
     fn commit(&mut self) {
@@ -54,6 +70,7 @@ impl IndexedLog {
     }
 
     fn assert_lists_are_right(&self, random: &mut Rng) {
+        self.assert_ttls_are_right();
         for _ in 0..4 {
             let mut prefix = random_key(random);
             prefix.truncate(prefix.len().saturating_sub(random.usize(..3)));

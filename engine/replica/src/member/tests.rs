@@ -2,6 +2,7 @@
 
 mod bulk;
 mod dropped_responses;
+mod expiry;
 mod final_errors;
 mod group_hold;
 mod key_filters;
