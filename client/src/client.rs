@@ -34,8 +34,9 @@ use std::sync::Arc;
 /// An async client that sends requests to the quorum's current leader. [`connect`] creates one.
 ///
 /// Cloning is cheap, and clones share their connections. Methods that take `&self` can be called
-/// concurrently. They use at most one connection for all writes, two for all reads, and one for
-/// each watch, stream or lock that is waiting. A connection is closed after 20 s without use.
+/// concurrently. They use at most one connection for all writes, two for all reads, one for all
+/// renewals, and one for each watch, stream or lock that is waiting. A connection is closed after
+/// 20 s without use.
 pub struct Client {
     connector: Arc<Connector>,
     pipelines: Arc<Pipelines>,

@@ -79,6 +79,7 @@ mod tests {
             is_compacted: Some(is_compacted),
             log_history_id: 1,
             reported_age: None,
+            expiry_start: None,
             committed_end: Some(CommittedEnd {
                 offset: Offset(data_end + 1),
                 ..CommittedEnd::default()

@@ -5,7 +5,7 @@ use crate::connector::Connector;
 use crate::consistency::{Consistency, may_be_rolled_back};
 use crate::entries::Change;
 use crate::error::ClientError;
-use crate::fetcher::Fetcher;
+use crate::fetcher::{Fetcher, LONG_POLL_MS};
 use crate::key_error::KeyError;
 use crate::session::{FetchSpec, FetchedRecords, SeenLog};
 use bytes::{Buf, Bytes};
@@ -16,9 +16,6 @@ use quorate_wire::get_key::GetKeyResponse;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-
-/// Maximum long-poll time of a Fetch.
-const LONG_POLL_MS: i32 = 500;
 
 /// The time for which a node may filter records for one Fetch of a list, while other reads wait
 /// behind it.

@@ -17,6 +17,7 @@ use quorate_wire::{ApiKey, ListenerKind};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Initial backoff before querying a node again that reported no usable leader.
@@ -61,6 +62,7 @@ pub(crate) struct LeaderDiscovery {
     /// The topic's name, once the first leader is found.
     topic: OnceLock<String>,
     routing_state: Mutex<RoutingState>,
+    leader_change_signal: Notify,
 }
 
 impl LeaderDiscovery {
@@ -69,6 +71,7 @@ impl LeaderDiscovery {
             settings,
             topic: OnceLock::new(),
             routing_state: Mutex::default(),
+            leader_change_signal: Notify::new(),
         }
     }
 
@@ -153,10 +156,25 @@ impl LeaderDiscovery {
         route.next_candidate_index = informant;
         let was_known = route.leader.replace(leader.clone()).as_ref() == Some(leader);
         drop(route);
+        if !was_known {
+            self.leader_change_signal.notify_waiters();
+        }
         if is_first || was_known {
             tracing::debug!(%leader, "connected to the leader");
         } else {
             tracing::info!(%leader, "reconnected to the leader");
+        }
+    }
+
+    /// Waits until another call has found a leader that is not at `address`.
+    pub(crate) async fn other_leader_found(&self, address: &Address) {
+        loop {
+            let changed = self.leader_change_signal.notified();
+            let leader = lock_ignoring_poison(&self.routing_state).leader.clone();
+            if leader.is_some_and(|leader| leader != *address) {
+                return;
+            }
+            changed.await;
         }
     }
 

@@ -5,9 +5,11 @@ use crate::records::now_unix_ms;
 use bytes::Bytes;
 use quorate_format::{
     BATCH_BYTES_MAX, BatchBuilder, BatchError, BatchHeader, Decompressor, Header, NewRecord,
+    TTL_HEADER, TTL_RANGE_MS,
 };
 use quorate_raft::Offset;
 use quorate_wire::get_key::GetKeyResponse;
+use std::time::Duration;
 
 /// Maximum key length for reads and puts.
 const KEY_BYTES_MAX: usize = 32 << 10;
@@ -21,13 +23,14 @@ pub(crate) const WRITE_TOO_LARGE_ERROR: KeyError =
 /// A precondition that must hold for a [`Write`] to be stored.
 pub type Condition = quorate_format::Condition<Bytes>;
 
-/// A put or delete of one key, with optional preconditions.
+/// A put or delete of one key, with optional preconditions and an optional TTL.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Write {
     key: Vec<u8>,
     value: Option<Vec<u8>>,
     conditions: Vec<(&'static str, Vec<u8>)>,
+    ttl: Option<Duration>,
 }
 
 impl Write {
@@ -45,6 +48,7 @@ impl Write {
             key: key.as_ref().to_vec(),
             value: None,
             conditions: Vec::new(),
+            ttl: None,
         }
     }
 
@@ -52,6 +56,42 @@ impl Write {
     pub fn only_if(mut self, condition: Condition) -> Self {
         self.conditions.push((condition.name(), condition.value()));
         self
+    }
+
+    /// Lets the key expire. The leader deletes it once `ttl` has passed since this write or its last
+    /// [renewal](crate::Client::renew), and never earlier. A later write of the key replaces the
+    /// TTL, or removes it if it has none.
+    ///
+    /// The write fails unless it is a put, `ttl` is between 100 ms and 30 days, and the quorum has
+    /// the setting `expiry=on`.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let ttl = std::time::Duration::from_secs(60);
+    /// client.write(&[quorate_client::Write::put("sessions/7", "alice").with_ttl(ttl)]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn with_ttl(mut self, ttl: Duration) -> Self {
+        self.ttl = Some(ttl);
+        self
+    }
+
+    /// Returns the value of the TTL's header. A fraction of a millisecond is rounded up.
+    fn ttl_header_value(&self) -> Result<Option<String>, KeyError> {
+        let Some(ttl) = self.ttl else { return Ok(None) };
+        let ttl_ms = ttl.as_nanos().div_ceil(1_000_000);
+        if self.is_delete() {
+            Err(KeyError::Invalid(
+                "a delete cannot have a TTL. Give it to a put",
+            ))
+        } else if ttl_ms.try_into().is_ok_and(|ms| TTL_RANGE_MS.contains(&ms)) {
+            Ok(Some(ttl_ms.to_string()))
+        } else {
+            Err(KeyError::Invalid(
+                "the TTL of a key must be between 100 ms and 30 days",
+            ))
+        }
     }
 
     pub(crate) fn has_conditions(&self) -> bool {
@@ -170,15 +210,18 @@ pub(crate) fn build_write_batch(writes: &[Write]) -> Result<BatchBuilder, KeyErr
             key,
             value,
             conditions,
+            ..
         } = write;
         // Other clients may have written a longer key.
         value.as_ref().map_or(Ok(()), |_| check_key(key))?;
         if builder.size() + write.size() > BATCH_BYTES_MAX {
             return Err(WRITE_TOO_LARGE_ERROR);
         }
+        let ttl = write.ttl_header_value()?;
         let headers: Vec<Header> = conditions
             .iter()
             .map(|(name, value)| (*name, Some(&**value)))
+            .chain(ttl.as_ref().map(|ms| (TTL_HEADER, Some(ms.as_bytes()))))
             .collect();
         builder.push(NewRecord {
             timestamp,

@@ -2,6 +2,9 @@
 //!
 //! The connection, the retries and the deadline belong to the task. A caller that asks for the same
 //! Fetch again continues to wait for it. At most one response is kept.
+//!
+//! A Fetch cannot tell a hung leader from a quiet log before its wait ends. So one with a long wait
+//! also leaves its leader as soon as another call of the client has found a new one.
 
 use crate::connector::Connector;
 use crate::error::{Address, ClientError};
@@ -13,6 +16,9 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+
+/// The wait of an ordinary long poll.
+pub(crate) const LONG_POLL_MS: i32 = 500;
 
 /// The result of a Fetch, with the address of the node that served it.
 type FetchOutcome = Result<(FetchedRecords, Address), ClientError>;
@@ -74,14 +80,20 @@ async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> FetchOutcome {
             let mut session = connector
                 .acquire_session(tries.attempt_timeout(options.answer_timeout))
                 .await?;
-            let fetched = session.fetch(&spec).await;
-            tries.extend(session.transport.progress.take_slow_time());
             let leader = session.transport.address().clone();
+            let replaced = connector.discovery.other_leader_found(&leader);
+            let fetched = tokio::select! {
+                biased;
+                fetched = session.fetch(&spec) => fetched,
+                () = replaced, if spec.max_wait_ms > LONG_POLL_MS => return Ok(None),
+            };
+            tries.extend(session.transport.progress.take_slow_time());
             connector.release_session(session, fetched.as_ref().err());
-            Ok((fetched?, leader))
+            Ok(Some((fetched?, leader)))
         };
-        let outcome = attempt.await;
-        if let Some(outcome) = tries.finish_or_back_off(outcome).await {
+        if let Some(outcome) = attempt.await.transpose()
+            && let Some(outcome) = tries.finish_or_back_off(outcome).await
+        {
             return outcome;
         }
     }

@@ -22,6 +22,7 @@
 //! | read the log | [`Client::records`] |
 //! | change keys | [`Client::put`], [`Client::delete`], [`Client::delete_prefix`] |
 //! | change several keys atomically, or compare and set | [`Client::write`] |
+//! | let keys expire | [`Write::with_ttl`], [`Client::renew`] |
 //! | read keys | [`Client::get`], [`Client::list`], [`Client::list_with`] |
 //! | keep a local copy of keys | [`Client::follow`], [`FollowedKeys::share`] |
 //! | react to each change | [`Client::watch`] |
@@ -103,6 +104,7 @@ mod producer;
 mod quorum_info;
 mod records;
 mod released;
+mod renewal;
 mod replica_set;
 mod replicas;
 mod resumable;
@@ -150,6 +152,7 @@ pub use quorum_info::{QuorumInfo, ReplicaInfo, TargetInfo, TargetWait};
 pub use records::{batch, read_records};
 #[doc(hidden)]
 pub use released::describe_client;
+pub use renewal::Renewal;
 pub use run::run;
 pub use search::Search;
 

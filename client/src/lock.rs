@@ -11,17 +11,22 @@
 //!
 //! Mutual exclusion rests on those two keys alone. The queue of waiters (`keys`, `contender`) only
 //! decides who tries next, so clients of releases without a queue are excluded too.
+//!
+//! A registration is a lock whose two keys have a TTL, if the quorum has expiry. It renews them
+//! instead of writing heartbeats (`heartbeats`, `renewer`), and the leader deletes them.
 
 mod attempt;
 mod cleanup;
 mod contender;
 mod expiry;
 mod fenced_records;
+mod heartbeats;
 mod held;
 mod keys;
 mod owner;
 mod registration;
 mod registry;
+mod renewer;
 mod vacancy;
 mod wakeup;
 
@@ -30,17 +35,20 @@ pub use owner::{LockOwner, LockOwners};
 pub use registration::Registration;
 
 pub(crate) use cleanup::Phase;
-pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, heartbeat_ttl};
+pub(crate) use keys::{
+    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, expiring_registration_ttl, heartbeat_ttl,
+};
 pub(crate) use owner::OwnerReader;
 pub(crate) use registration::{RegistrationRequest, remove_if_expired};
+pub(crate) use renewer::RENEWALS_PER_TTL;
 
 use crate::connector::Connector;
 use crate::key_error::KeyError;
 use crate::pipeline::Pipelines;
 use attempt::{CancelledAttempts, PendingCall};
 use cleanup::LockCleanup;
-use contender::LockRequest;
-use keys::{LockKeys, TTL_RANGE};
+use keys::{LockKeys, LockRequest, TTL_RANGE};
+use quorate_raft::Offset;
 use registry::LockRegistry;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,34 +78,45 @@ impl Locks {
         &self.registry.cleanup
     }
 
-    /// Waits until it has acquired a lock.
+    /// Waits until it has acquired a lock. With `may_expire`, it uses expiring keys if possible.
     pub(crate) async fn wait_for(
         &self,
         name: &[u8],
         owner: &[u8],
         ttl: Duration,
+        may_expire: bool,
     ) -> Result<Lock, KeyError> {
-        let acquired = self.acquire(name, owner, ttl, true).await?;
+        let request = LockRequest {
+            owner: owner.to_vec(),
+            ttl,
+            may_wait: true,
+            may_expire,
+        };
+        let acquired = self.acquire(name, request).await?;
         Ok(acquired.expect("a waiter ends with the lock or an error"))
     }
 
-    /// Acquires a lock. Returns `None` only if the call would have to wait, but may not.
-    pub(crate) async fn acquire(
+    /// Acquires a lock, or returns `None` if the call would have to wait.
+    pub(crate) async fn try_acquire(
         &self,
         name: &[u8],
         owner: &[u8],
         ttl: Duration,
-        may_wait: bool,
     ) -> Result<Option<Lock>, KeyError> {
-        if !TTL_RANGE.contains(&ttl) {
-            return Err(INVALID_TTL_ERROR);
-        }
-        let keys = LockKeys::new(&self.registry, name);
         let request = LockRequest {
             owner: owner.to_vec(),
             ttl,
-            may_wait,
+            may_wait: false,
+            may_expire: false,
         };
+        self.acquire(name, request).await
+    }
+
+    async fn acquire(&self, name: &[u8], request: LockRequest) -> Result<Option<Lock>, KeyError> {
+        if !TTL_RANGE.contains(&request.ttl) {
+            return Err(INVALID_TTL_ERROR);
+        }
+        let keys = LockKeys::new(&self.registry, name);
         loop {
             let call = PendingCall::resume_or_start(&self.cancelled_attempts, &keys, &request);
             let Some(lock) = call.await_result().await? else {
@@ -109,6 +128,16 @@ impl Locks {
                 return Ok(Some(lock));
             }
         }
+    }
+
+    /// Returns the offset from which the keys of a registration such as `name` expire, if any.
+    pub(crate) async fn expiry_start(&self, name: &[u8]) -> Result<Option<Offset>, KeyError> {
+        LockKeys::new(&self.registry, name).expiry_start().await
+    }
+
+    /// Returns whether the client's registrations send a renewal within each `period`.
+    pub(crate) fn renews_at_least_every(&self, period: Duration) -> bool {
+        self.registry.renewer.renews_at_least_every(period)
     }
 
     pub(crate) fn owner_reader(&self, name: &[u8]) -> OwnerReader {

@@ -2,10 +2,10 @@
 //!
 //! A call enters a queue when it is first polled, and leaves it again if its future is dropped
 //! (`queue`). One background task serves the writes (`writes`), and another the reads (`reads`), so
-//! that a read never waits behind a commit. A third serves the reads of locks, which an overload of
-//! the others must not delay or shed. Each task owns its connection, its retries and the deadlines
-//! of its calls (`driver`). Each runtime has its own tasks, because another runtime may not be
-//! running.
+//! that a read never waits behind a commit. A third serves the reads of locks and a fourth the
+//! renewals, which an overload of the others must not delay or shed. Each task owns its connection,
+//! its retries and the deadlines of its calls (`driver`). Each runtime has its own tasks, because
+//! another runtime may not be running.
 //!
 //! An appender queues a call for a group of records (`chunk`), and collects the results of all its
 //! calls in one place (`ledger`).
@@ -30,8 +30,10 @@ pub(crate) use ledger::CommitTracker;
 
 use crate::connector::Connector;
 use crate::entries::{Lookup, check_key};
+use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
+use crate::renewal::{Renewal, split_into_requests};
 use crate::session::{FetchSpec, FetchedRecords};
 use crate::task::{Task, lock_ignoring_poison};
 use bytes::Bytes;
@@ -39,6 +41,7 @@ use queue::{CallFuture, Queue};
 use quorate_raft::{Epoch, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
+use quorate_wire::renewal::{RenewalRequest, RenewedKey};
 use reads::{ReadRequest, ReadResult, ReadWorkload};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -60,6 +63,8 @@ pub(crate) enum ReadPriority {
     /// The small reads that an overload must not shed: those of locks and followers, and the
     /// confirmation of a list.
     Urgent,
+    /// The renewals of keys, whose responses the leader may delay.
+    Renewal,
 }
 
 pub(crate) struct Pipelines {
@@ -75,7 +80,7 @@ pub(crate) struct Pipelines {
 /// The queues and tasks of one runtime.
 struct Pipeline {
     write_queues: [Arc<WriteQueue>; WriteClass::ALL.len()],
-    read_queues: [Arc<Queue<ReadRequest, ReadResult>>; 2],
+    read_queues: [Arc<Queue<ReadRequest, ReadResult>>; 3],
     tasks: Vec<Task<()>>,
 }
 
@@ -175,14 +180,14 @@ impl Pipelines {
         self.send_get_key(class, None).await
     }
 
-    /// Returns a lower bound of the age of a lock's record at `offset`, if the leader reports ages.
-    /// The question travels in a minimal Fetch for `key` at the committed offset `end`.
-    pub(crate) async fn lock_record_age(
+    /// Asks for the age of a lock's record at `offset`, and for the start of expiry. The question
+    /// travels in a minimal Fetch for `key` at the committed offset `end`.
+    pub(crate) async fn query_lock_record_age(
         &self,
         key: &Bytes,
         offset: Offset,
         end: Offset,
-    ) -> Result<Option<Duration>, KeyError> {
+    ) -> Result<FetchedRecords, KeyError> {
         let mut spec = FetchSpec::new(end, 0, 1);
         spec.filter.age_of = offset;
         spec.filter.prefix = Some(key.clone());
@@ -190,7 +195,7 @@ impl Pipelines {
             .read(ReadPriority::Urgent, ReadRequest::Records(spec))
             .await?
         {
-            ReadResult::Records(fetched) => Ok(fetched.reported_age),
+            ReadResult::Records(fetched) => Ok(fetched),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
@@ -227,11 +232,50 @@ impl Pipelines {
         }
     }
 
+    /// Renews `keys`, and returns their results. The leader may delay its response by `linger`.
+    pub(crate) async fn renew(
+        &self,
+        keys: &[RenewedKey],
+        linger: Duration,
+    ) -> Result<Vec<Renewal>, KeyError> {
+        self.connector.require_client_listener(ApiKey::Produce)?;
+        let linger_ms = linger.as_millis().try_into().expect("a short delay");
+        let mut calls = Vec::new();
+        for keys in split_into_requests(keys) {
+            let count = keys.len();
+            let request = ReadRequest::Renewal(RenewalRequest { linger_ms, keys });
+            calls.push((count, self.submit_read(ReadPriority::Renewal, request)?));
+        }
+        let mut results = Vec::with_capacity(keys.len());
+        for (count, call) in calls {
+            let ReadResult::Refusals(refusals) = call.await? else {
+                unreachable!("a result has the kind of its read");
+            };
+            let mut own = vec![Renewal::Renewed; count];
+            for (index, refusal) in refusals {
+                *own.get_mut(index).ok_or_else(|| ClientError::Incomplete {
+                    address: self.connector.discovery.likely_leader(),
+                    api: ApiKey::Produce,
+                })? = refusal;
+            }
+            results.append(&mut own);
+        }
+        Ok(results)
+    }
+
     async fn read(&self, class: ReadPriority, read: ReadRequest) -> Result<ReadResult, KeyError> {
         self.connector.require_client_listener(ApiKey::GetKey)?;
+        self.submit_read(class, read)?.await
+    }
+
+    fn submit_read(
+        &self,
+        class: ReadPriority,
+        read: ReadRequest,
+    ) -> Result<CallFuture<ReadRequest, ReadResult>, KeyError> {
         let queue = self
             .with_runtime_pipeline(|pipeline| Arc::clone(&pipeline.read_queues[class as usize]));
-        queue.submit_call(read, Instant::now())?.await
+        queue.submit_call(read, Instant::now())
     }
 
     /// Waits until there is memory for encoding a batch of `bytes`. Fails if no call gets any for a

@@ -2,7 +2,9 @@
 
 use crate::FetchResult;
 use bytes::Bytes;
-use quorate_format::{BatchBuilder, BatchError, Decompressor, NewRecord, Record, batches};
+use quorate_format::{
+    BatchBuilder, BatchError, BatchHeader, Decompressor, NewRecord, Record, batches, keyed_records,
+};
 use quorate_raft::Offset;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -66,6 +68,19 @@ pub(crate) fn now_unix_ms() -> i64 {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Returns whether a record of `batch` has a header whose name `is_wanted`. A malformed batch has
+/// none.
+pub(crate) fn has_header(batch: &[u8], is_wanted: impl Fn(&[u8]) -> bool) -> bool {
+    let Ok(header) = BatchHeader::parse_whole(batch) else {
+        return false;
+    };
+    let mut decompressor = Decompressor::new();
+    let plain = decompressor.uncompressed_record_bytes(&header, batch, u64::MAX);
+    let records = keyed_records(&header, plain.unwrap_or_default());
+    let mut headers = records.map_while(Result::ok).flat_map(|one| one.headers());
+    headers.any(|(name, _)| is_wanted(name))
 }
 
 #[cfg(test)]

@@ -3,11 +3,13 @@
 
 use crate::clock::BootInstant;
 use crate::error::ClientError;
+use crate::records::has_header;
+use crate::renewal::Renewal;
 use crate::successor::NewLeaderDetector;
 use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
 use bytes::Bytes;
-use quorate_format::Decompressor;
+use quorate_format::{Decompressor, EXPIRY_OFF_MESSAGE, TTL_HEADER};
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::{
@@ -27,6 +29,7 @@ use quorate_wire::list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
+use quorate_wire::renewal::{RenewalRefusal, RenewalRequest};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid};
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,6 +92,8 @@ pub(crate) struct FetchedRecords {
     /// The age of the record that the filter has asked about, if the leader reports it. In a
     /// replica's response, this is the time since the replica last had all committed records.
     pub(crate) reported_age: Option<Duration>,
+    /// The offset from which TTLs count, if the filter has asked for an age and expiry is on.
+    pub(crate) expiry_start: Option<Offset>,
     /// The end of the server's committed log, if the server reports it.
     pub(crate) committed_end: Option<CommittedEnd>,
     /// Whether a list may lack a value because of a record that is not committed yet.
@@ -172,7 +177,45 @@ impl Session {
                 .validate_and_summarize(&batch, u64::MAX)
                 .is_ok_and(|found| found.has_condition_headers)
         })?;
+        self.require_expiry_support(|| has_header(&batch, |name| name == TTL_HEADER.as_bytes()))?;
         self.transport.queue_request(&self.produce_request(batch))
+    }
+
+    pub(crate) fn queue_renewal(&mut self, renewal: &RenewalRequest) -> Result<(), ClientError> {
+        self.require_expiry_support(|| true)?;
+        let request = renewal.to_produce_request(&self.topic, self.topic_id);
+        self.transport.queue_request(&request.into())
+    }
+
+    /// Returns the index and the result of each key that was not renewed.
+    pub(crate) fn parse_renewal_response(
+        &self,
+        response: ProduceResponse,
+    ) -> Result<Vec<(usize, Renewal)>, ClientError> {
+        let api = ApiKey::Produce;
+        let mut refusals = Vec::new();
+        // The leader may leave the partition out if it has nothing to report.
+        let topics = response.responses.into_iter();
+        for partition in topics.flat_map(|topic| topic.partition_responses) {
+            self.check_error_code(api, partition.error_code, partition.error_message)?;
+            for error in partition.record_errors {
+                let message = error.batch_index_error_message.unwrap_or_default();
+                let (index, refusal) = (usize::try_from(error.batch_index).ok())
+                    .zip(RenewalRefusal::from_message(&message))
+                    .ok_or_else(|| self.incomplete_response_error(api))?;
+                refusals.push((index, Renewal::from_refusal(refusal)));
+            }
+        }
+        Ok(refusals)
+    }
+
+    /// Fails like a leader without expiry if this one would store a TTL and ignore it.
+    fn require_expiry_support(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
+        if self.transport.server_hints().checks_ttls || !is_needed() {
+            return Ok(());
+        }
+        let text = EXPIRY_OFF_MESSAGE.to_owned();
+        self.check_error_code(ApiKey::ApiVersions, ErrorCode::POLICY_VIOLATION, Some(text))
     }
 
     pub(crate) fn queue_get_key(&mut self, key: Option<Bytes>) -> Result<(), ClientError> {
@@ -313,6 +356,7 @@ impl Session {
         self.check_error_code(api, partition.error_code, advice)?;
         self.committed_offset = self.committed_offset.max(partition.high_watermark);
         let committed_end = partition.committed_end();
+        let expiry_start = partition.expiry_start();
         let has_uncommitted_skips = partition.has_uncommitted_skips();
         let result = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
@@ -324,6 +368,7 @@ impl Session {
         Ok(FetchedRecords {
             is_compacted: (compacted_end >= Offset(0)).then_some(compacted_end > Offset(0)),
             reported_age: age_ms.map(Duration::from_millis),
+            expiry_start,
             committed_end,
             has_uncommitted_skips,
             node_started_by: self.transport.server_started_by(),

@@ -12,6 +12,7 @@ use super::list::ListOptions;
 use crate::connector::Connector;
 use crate::cursor::LogCursor;
 use crate::entries::{Change, Entry, Listing};
+use crate::fetcher::LONG_POLL_MS;
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
@@ -85,13 +86,18 @@ impl FollowedKeys {
     /// call continues without a gap. An outage is not an error, however long it lasts.
     pub async fn next(&mut self) -> Result<Vec<Change>, KeyError> {
         loop {
-            let update = self.update_source.next().await?;
-            let changes = update.apply_to(&mut self.view);
+            let changes = self.next_response(LONG_POLL_MS).await?;
             if !changes.is_empty() || !self.has_initial_listing {
                 self.has_initial_listing = true;
                 return Ok(changes);
             }
         }
+    }
+
+    /// Applies one response, for which the node may wait `wait_ms`, and returns its changes.
+    pub(super) async fn next_response(&mut self, wait_ms: i32) -> Result<Vec<Change>, KeyError> {
+        let update = self.update_source.next(wait_ms).await?;
+        Ok(update.apply_to(&mut self.view))
     }
 
     /// Returns the entry of `key`, which includes the prefix.
@@ -169,8 +175,12 @@ impl KeyUpdate {
 pub(super) struct UpdateStepper(CancelSafeStepper<UpdateSource, Result<KeyUpdate, KeyError>>);
 
 impl UpdateStepper {
-    pub(super) async fn next(&mut self) -> Result<KeyUpdate, KeyError> {
+    /// Continues a cancelled call, or lets the node wait up to `wait_ms` for changes.
+    pub(super) async fn next(&mut self, wait_ms: i32) -> Result<KeyUpdate, KeyError> {
         let step = |mut source: UpdateSource| async move {
+            if let Some(watch) = &mut source.watch {
+                watch.cursor.next_fetch.max_wait_ms = wait_ms;
+            }
             let update = source.next().await;
             (source, update)
         };

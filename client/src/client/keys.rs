@@ -3,13 +3,16 @@
 use super::Client;
 use super::list::ListOptions;
 use crate::appender::Appender;
-use crate::entries::{Entry, Lookup, WRITE_TOO_LARGE_ERROR, Write};
+use crate::entries::{Entry, Lookup, WRITE_TOO_LARGE_ERROR, Write, check_key};
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, ReadPriority, WriteClass};
+use crate::renewal::Renewal;
 use bytes::Bytes;
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
+use quorate_wire::renewal::RenewedKey;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// The number and the total size of the keys that [`Client::delete_prefix`] deletes in one write.
@@ -131,6 +134,43 @@ impl Client {
         let size = key.len() + value.len();
         self.encode_and_write(size, || Append::from_put(key, value))
             .await
+    }
+
+    /// Restarts the [TTLs](Write::with_ttl) of `keys` without writing a record, and returns a
+    /// result for each key, in their order. Each key comes with the offset of its write, so that a
+    /// renewal cannot keep the value of a later writer alive.
+    ///
+    /// One request has up to 4,096 keys or 60 KiB, and more keys take several concurrent requests.
+    /// Renewals have their own connection, so they do not wait behind writes or reads.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let ttl = std::time::Duration::from_secs(60);
+    /// let write = quorate_client::Write::put("sessions/7", "alice").with_ttl(ttl);
+    /// let offset = client.write(&[write]).await?;
+    /// while client.renew(&[("sessions/7", offset)]).await?[0].is_renewed() {
+    ///     tokio::time::sleep(ttl / 3).await;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if the quorum lacks `expiry=on`, the user may not write, or no leader responds before
+    /// the deadline. Some keys may have been renewed nevertheless. The call is safe to repeat.
+    pub async fn renew(
+        &self,
+        keys: &[(impl AsRef<[u8]>, Offset)],
+    ) -> Result<Vec<Renewal>, KeyError> {
+        let mut renewed = Vec::with_capacity(keys.len());
+        for (key, offset) in keys {
+            check_key(key.as_ref())?;
+            renewed.push(RenewedKey {
+                key: Bytes::copy_from_slice(key.as_ref()),
+                offset: *offset,
+            });
+        }
+        self.pipelines.renew(&renewed, Duration::ZERO).await
     }
 
     /// Deletes a key unconditionally. Succeeds even if the key does not exist.

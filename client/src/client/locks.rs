@@ -44,7 +44,7 @@ impl Client {
         ttl: Duration,
     ) -> Result<Lock, KeyError> {
         self.locks
-            .wait_for(name.as_ref(), owner.as_ref(), ttl)
+            .wait_for(name.as_ref(), owner.as_ref(), ttl, false)
             .await
     }
 
@@ -70,9 +70,7 @@ impl Client {
         owner: impl AsRef<[u8]>,
         ttl: Duration,
     ) -> Result<Option<Lock>, KeyError> {
-        let acquired = self
-            .locks
-            .acquire(name.as_ref(), owner.as_ref(), ttl, false);
+        let acquired = self.locks.try_acquire(name.as_ref(), owner.as_ref(), ttl);
         acquired.await
     }
 
@@ -125,6 +123,9 @@ impl Client {
     /// The registration is the lock whose name is `prefix` followed by `id`. So the call waits
     /// while another live process has the same id. Use the prefix for nothing else.
     ///
+    /// If the quorum has `expiry=on`, a registration writes no record while it lives, and all
+    /// registrations of a client share their renewals. Otherwise it writes heartbeats like a lock.
+    ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
     /// let ttl = std::time::Duration::from_secs(10);
@@ -148,7 +149,8 @@ impl Client {
             ttl,
         };
         let keys_only = ListOptions::new().keys_only();
-        let siblings = self.list_with(prefix, &keys_only).await?.entries;
+        let (client, prefix) = (self.clone(), prefix.as_ref().to_vec());
+        let siblings = async move { client.list_with(prefix, &keys_only).await };
         Registration::start(&self.locks, request, siblings).await
     }
 }

@@ -3,6 +3,7 @@
 use super::follow::{FollowedKeys, UpdateStepper};
 use super::key_view::KeyView;
 use crate::entries::Entry;
+use crate::fetcher::LONG_POLL_MS;
 use crate::key_error::KeyError;
 use crate::retry::{BACKOFF_MAX, jittered};
 use crate::task::{Task, task_dropped_error};
@@ -66,7 +67,7 @@ impl FollowedKeys {
 
 async fn keep_current(mut source: UpdateStepper, sender: watch::Sender<SharedState>) {
     loop {
-        match source.next().await {
+        match source.next(LONG_POLL_MS).await {
             Ok(update) => sender.send_modify(|state| {
                 let changes = update.apply_to(&mut state.view);
                 state.change_count += u64::from(!changes.is_empty());

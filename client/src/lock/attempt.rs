@@ -5,9 +5,9 @@
 //! claims the lock meanwhile, because a busy loop polls each call only once. That claim has a short
 //! TTL until a call picks it up (`contender`), in case the process is about to exit.
 
-use super::contender::{Contender, LockRequest};
+use super::contender::Contender;
 use super::held::Lock;
-use super::keys::LockKeys;
+use super::keys::{LockKeys, LockRequest};
 use super::registry::ActiveClaim;
 use crate::key_error::KeyError;
 use crate::task::{Task, lock_ignoring_poison, task_dropped_error};

@@ -14,14 +14,16 @@
 
 use super::cleanup::{CleanupDuty, Phase};
 use super::expiry::HeartbeatExpiry;
-use super::held::{Claim, Lock};
-use super::keys::{Heartbeat, LockKeys, LockState, TTL_RANGE};
+use super::heartbeats::Claim;
+use super::held::Lock;
+use super::keys::{Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, renewed_key};
 use super::vacancy::Vacancy;
 use super::wakeup::{KeyChangeWait, KeyChangeWatcher, POLL_INTERVAL};
 use crate::clock::BootInstant;
 use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
 use crate::task::Task;
+use bytes::Bytes;
 use quorate_raft::Offset;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -39,14 +41,6 @@ const UNWANTED_CLAIM_TTL: Duration = Duration::from_secs(2);
 const SHUT_DOWN_ERROR: KeyError =
     KeyError::Invalid("the client has been shut down, so it takes no lock. Create a new client");
 
-/// The arguments of a call, apart from the name of the lock.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) struct LockRequest {
-    pub(super) owner: Vec<u8>,
-    pub(super) ttl: Duration,
-    pub(super) may_wait: bool,
-}
-
 enum AcquireStepOutcome {
     Acquired(Claim),
     Blocked(KeyChangeWait),
@@ -59,6 +53,8 @@ pub(super) struct Contender {
     keys: LockKeys,
     request: LockRequest,
     claim_id: String,
+    /// Whether the contender writes expiring keys, or `None` if it has yet to ask the quorum.
+    uses_expiry: Option<bool>,
     /// Whether a call waits for the result. The channel closes when none will again.
     has_waiting_call: watch::Receiver<bool>,
     change_watcher: KeyChangeWatcher,
@@ -89,6 +85,7 @@ impl Contender {
             change_watcher: KeyChangeWatcher::new(&keys.registry),
             vacancy: Vacancy::default(),
             duty: keys.new_cleanup_duty(),
+            uses_expiry: (!request.may_expire).then_some(false),
             keys,
             request,
             claim_id,
@@ -126,7 +123,8 @@ impl Contender {
                 Ok(AcquireStepOutcome::Acquired(claim)) => {
                     return Ok(Some(Lock::start_heartbeats(
                         &self.keys,
-                        &self.heartbeat_value(),
+                        &self.request,
+                        &self.claim_id,
                         claim,
                         self.has_waiting_call.clone(),
                     )));
@@ -157,6 +155,9 @@ impl Contender {
     }
 
     async fn try_acquire_once(&mut self) -> Result<AcquireStepOutcome, KeyError> {
+        if self.uses_expiry.is_none() {
+            self.uses_expiry = Some(self.keys.expiry_start().await?.is_some());
+        }
         let mut _edit_permit = None;
         if self.heartbeat_task.is_none() {
             _edit_permit = self
@@ -173,6 +174,7 @@ impl Contender {
                 fencing_token,
                 sent_at,
                 ttl: heartbeat.ttl,
+                is_expiring: heartbeat.is_expiring,
             }));
         }
         if let Some(heartbeat) = state.owners_heartbeat() {
@@ -253,8 +255,10 @@ impl Contender {
         if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
             let [heartbeat, _] = writes;
             let offset = result.as_ref().copied().unwrap_or_default();
-            let interval = self.request.ttl / WAITER_HEARTBEATS_PER_TTL;
-            let sender = send_waiter_heartbeats(self.keys.clone(), heartbeat, offset, interval);
+            let (keys, ttl) = (self.keys.clone(), self.request.ttl);
+            let expiring_key = (self.heartbeat_value().is_expiring)
+                .then(|| keys.waiter_key(&self.claim_id).into());
+            let sender = keep_waiter_alive(keys, heartbeat, expiring_key, offset, ttl);
             self.heartbeat_task = Some(Task::spawn(sender));
         }
         match result {
@@ -304,6 +308,7 @@ impl Contender {
         let mut write = Heartbeat {
             ttl,
             claim_id: "unknown",
+            is_expiring: false,
         }
         .to_write(&self.keys.heartbeat_key)
         .only_if(state.heartbeat_lookup.unchanged());
@@ -320,15 +325,15 @@ impl Contender {
             return self.recreate_owner_heartbeat(state, ttl).await;
         }
         let mut heartbeat = self.heartbeat_value();
-        if !*self.has_waiting_call.borrow() {
+        // A renewal could not lengthen a short TTL.
+        if !*self.has_waiting_call.borrow() && !heartbeat.is_expiring {
             heartbeat.ttl = heartbeat.ttl.min(UNWANTED_CLAIM_TTL);
         }
-        let ttl = heartbeat.ttl;
+        let (ttl, is_expiring) = (heartbeat.ttl, heartbeat.is_expiring);
+        let [lock, heartbeat] = keys.claim_writes(&self.request.owner, &heartbeat);
         let mut writes = vec![
-            Write::put(&keys.lock_key, &self.request.owner).only_if(state.lock_lookup.unchanged()),
-            heartbeat
-                .to_write(&keys.heartbeat_key)
-                .only_if(state.heartbeat_lookup.unchanged()),
+            lock.only_if(state.lock_lookup.unchanged()),
+            heartbeat.only_if(state.heartbeat_lookup.unchanged()),
         ];
         // The skipped waiters lose their places, so that they do not delay the next owner too.
         let place = state.queue_position(&self.claim_id);
@@ -338,13 +343,20 @@ impl Contender {
         }
         let sent_at = BootInstant::now();
         let result = keys.write(&writes).await;
-        if let Err(KeyError::Unknown(_)) = result {
-            self.claim_sent_at.get_or_insert(sent_at);
+        match &result {
+            Err(KeyError::Unknown(_)) => self.claim_sent_at = self.claim_sent_at.or(Some(sent_at)),
+            // The leader may have no memory for more expiring keys, but still take heartbeats.
+            Err(error) if is_expiring && error.is_policy_violation() => {
+                self.uses_expiry = Some(false);
+                return Ok(AcquireStepOutcome::ReadAgain);
+            }
+            _ => {}
         }
         Ok(AcquireStepOutcome::Acquired(Claim {
             fencing_token: result?,
             sent_at,
             ttl,
+            is_expiring,
         }))
     }
 
@@ -365,19 +377,33 @@ impl Contender {
         Heartbeat {
             ttl: self.request.ttl,
             claim_id: &self.claim_id,
+            is_expiring: self.uses_expiry == Some(true),
         }
     }
 }
 
-/// Rewrites a waiter's heartbeat, which was last seen at `offset`, but never recreates it.
-async fn send_waiter_heartbeats(
+/// Rewrites a waiter's heartbeat, which was last seen at `offset`, but never recreates it. If the
+/// heartbeat has an `expiring_key`, it is renewed instead for as long as that succeeds.
+async fn keep_waiter_alive(
     keys: LockKeys,
     heartbeat: Write,
+    expiring_key: Option<Bytes>,
     mut offset: Offset,
-    interval: Duration,
+    ttl: Duration,
 ) {
     loop {
-        sleep(interval).await;
+        let mut renewed_at = BootInstant::now();
+        if let Some(key) = &expiring_key {
+            let renewer = &keys.registry.renewer;
+            let renew = |at| renewer.renew_when_due(vec![renewed_key(key, offset)], ttl, at);
+            while let Ok(outcome) = renew(renewed_at).await
+                && outcome.are_all_renewed
+            {
+                renewed_at = outcome.sent_at;
+            }
+        } else {
+            sleep(ttl / WAITER_HEARTBEATS_PER_TTL).await;
+        }
         let write = heartbeat.clone().only_if(Condition::Offset(offset));
         match keys.write(&[write]).await {
             Ok(stored) => offset = stored,

@@ -3,6 +3,9 @@
 //! The leader reports a lower bound of the heartbeat's age, so a contender that has just started
 //! knows as much as any other. A leader before release 0.6.0 does not. The contender then polls,
 //! and adds up its own pauses between reads that show the same heartbeat under the same leader.
+//!
+//! The age of an expiring heartbeat counts its renewals, and stays below its TTL until the leader
+//! has deleted it. So a contender never takes over a registration that another leader has renewed.
 
 use super::keys::{Heartbeat, LockKeys, LockState};
 use super::wakeup::{KeyChangeWait, POLL_INTERVAL};
@@ -65,8 +68,9 @@ impl HeartbeatExpiry {
         let timeout = match keys
             .registry
             .pipelines
-            .lock_record_age(&entry.key, offset, found.end)
+            .query_lock_record_age(&entry.key, offset, found.end)
             .await?
+            .reported_age
         {
             // The age stands still while writes are refused, which must not cause a busy loop.
             Some(age) => (age < ttl).then(|| (ttl - age).max(interval / 4)),

@@ -9,14 +9,19 @@
 //!
 //! A waiter's id and its heartbeat are added and removed in one batch, so no key is orphaned. The
 //! queue is one key because a list by prefix would read the tombstones of all earlier waiters.
+//!
+//! A registration on a quorum with expiry gives `NAME/lock` and its heartbeats the TTL, and renews
+//! them. Such a heartbeat is `TTL ID expiring`, because reads by key do not return headers. Clients
+//! of 0.7.0 take that word for a part of the id.
 
 use super::cleanup::CleanupDuty;
 use super::registry::LockRegistry;
-use crate::entries::{Condition, Lookup, Write};
+use crate::entries::{Condition, Entry, Lookup, Write};
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, ReadPriority, WriteClass};
 use bytes::Bytes;
 use quorate_raft::{Epoch, Offset};
+use quorate_wire::renewal::RenewedKey;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,22 +34,67 @@ pub(crate) const LOCK_SUFFIX: &[u8] = b"/lock";
 pub(crate) const HEARTBEAT_SUFFIX: &[u8] = b"/heartbeat";
 pub(crate) const QUEUE_SUFFIX: &[u8] = b"/.waiters";
 
+const EXPIRING_SUFFIX: &str = " expiring";
+
+/// The arguments of a call, apart from the name of the lock.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct LockRequest {
+    pub(super) owner: Vec<u8>,
+    pub(super) ttl: Duration,
+    pub(super) may_wait: bool,
+    /// Whether the call is a registration, which uses expiring keys if the quorum has them.
+    pub(super) may_expire: bool,
+}
+
 /// The value of a heartbeat.
 pub(super) struct Heartbeat<'a> {
     pub(super) ttl: Duration,
     pub(super) claim_id: &'a str,
+    /// Whether the record was written with the TTL, so that the leader deletes it.
+    pub(super) is_expiring: bool,
 }
 
 impl<'a> Heartbeat<'a> {
     pub(super) fn parse(value: &'a [u8]) -> Option<Self> {
-        let (ttl_ms, claim_id) = str::from_utf8(value).ok()?.split_once(' ')?;
+        let (ttl_ms, rest) = str::from_utf8(value).ok()?.split_once(' ')?;
         let ttl = Duration::from_millis(ttl_ms.parse().ok()?);
-        TTL_RANGE.contains(&ttl).then_some(Self { ttl, claim_id })
+        let expiring_id = rest.strip_suffix(EXPIRING_SUFFIX);
+        TTL_RANGE.contains(&ttl).then_some(Self {
+            ttl,
+            claim_id: expiring_id.unwrap_or(rest),
+            is_expiring: expiring_id.is_some(),
+        })
     }
 
     pub(super) fn to_write(&self, key: &[u8]) -> Write {
-        Write::put(key, format!("{} {}", self.ttl.as_millis(), self.claim_id))
+        let suffix = if self.is_expiring {
+            EXPIRING_SUFFIX
+        } else {
+            ""
+        };
+        let value = format!("{} {}{suffix}", self.ttl.as_millis(), self.claim_id);
+        self.add_ttl(Write::put(key, value))
     }
+
+    /// Gives `write` exactly the TTL that the value names, if the heartbeat expires.
+    fn add_ttl(&self, write: Write) -> Write {
+        if self.is_expiring {
+            write.with_ttl(Duration::from_millis(self.ttl.as_millis() as u64))
+        } else {
+            write
+        }
+    }
+}
+
+/// Returns the TTL of a registration that was written with expiring keys.
+pub(crate) fn expiring_registration_ttl(lock: &Entry, heartbeat: &Entry) -> Option<Duration> {
+    let parsed = Heartbeat::parse(&heartbeat.value)?;
+    (parsed.is_expiring && heartbeat.offset == lock.offset + 1).then_some(parsed.ttl)
+}
+
+pub(super) fn renewed_key(key: &Bytes, offset: Offset) -> RenewedKey {
+    let key = key.clone();
+    RenewedKey { key, offset }
 }
 
 /// Returns the TTL in the value of a heartbeat.
@@ -142,6 +192,22 @@ impl LockKeys {
             queue_lookup,
             epoch,
         })
+    }
+
+    /// Returns the offset from which TTLs count, or `None` if the quorum has no expiry.
+    pub(super) async fn expiry_start(&self) -> Result<Option<Offset>, KeyError> {
+        let pipelines = &self.registry.pipelines;
+        let end = pipelines.log_offsets(ReadPriority::Urgent).await?.end;
+        let query = pipelines.query_lock_record_age(&self.lock_key, end, end);
+        Ok(query.await?.expiry_start)
+    }
+
+    /// Returns the writes of `NAME/lock` and `NAME/heartbeat`, without conditions.
+    pub(super) fn claim_writes(&self, owner: &[u8], heartbeat: &Heartbeat) -> [Write; 2] {
+        [
+            heartbeat.add_ttl(Write::put(&self.lock_key, owner)),
+            heartbeat.to_write(&self.heartbeat_key),
+        ]
     }
 
     pub(super) async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {

@@ -1,15 +1,16 @@
 //! Keeps a process registered under a prefix for as long as it lives.
 //!
-//! A registration is the lock `PREFIX` + `ID`, whose owner's name is the registered value. A
-//! process that dies leaves the two keys of its lock behind, and a new leader of the quorum
-//! would count them as live for another TTL. So followers and new registrations remove them.
+//! A registration is the lock `PREFIX` + `ID`, whose owner's name is the registered value. If the
+//! quorum has expiry, the leader deletes the two keys of a process that has died. Otherwise they
+//! stay behind, and a new leader of the quorum would count them as live for another TTL. So
+//! followers remove such keys, and so do new registrations that have no expiry themselves.
 
 use super::Locks;
 use super::cleanup::Phase;
 use super::expiry::HeartbeatExpiry;
 use super::held::Lock;
 use super::keys::{LOCK_SUFFIX, LockKeys, TTL_RANGE};
-use crate::entries::{Entry, Write};
+use crate::entries::{Listing, Write};
 use crate::key_error::KeyError;
 use crate::retry::{BACKOFF_MAX, jittered};
 use crate::task::Task;
@@ -28,7 +29,8 @@ use tokio::time::sleep;
 pub struct Registration {
     /// The current lock, or `None` while it is being acquired again.
     lock: watch::Receiver<Option<Arc<Lock>>>,
-    _tasks: [Task<()>; 2],
+    _keeper: Task<()>,
+    _sweeper: Option<Task<()>>,
 }
 
 /// The arguments with which a registration acquires its lock.
@@ -39,23 +41,25 @@ pub(crate) struct RegistrationRequest {
 }
 
 impl Registration {
-    /// Acquires the lock of `request`. `siblings` are the entries that its prefix has now.
+    /// Acquires the lock of `request`. `siblings` lists the keys of its prefix, if it is polled.
     pub(crate) async fn start(
         locks: &Arc<Locks>,
         request: RegistrationRequest,
-        siblings: Vec<Entry>,
+        siblings: impl Future<Output = Result<Listing, KeyError>> + Send + 'static,
     ) -> Result<Self, KeyError> {
         let first = request.acquire(locks).await?;
+        let sweeper = (!first.is_expiring())
+            .then(|| Task::spawn(remove_expired(Arc::clone(locks), siblings)));
         let (sender, lock) = watch::channel(Some(first));
         let keeper = Task::spawn(keep_registered(Arc::clone(locks), request, sender));
-        let sweeper = Task::spawn(remove_expired(Arc::clone(locks), siblings));
         Ok(Self {
             lock,
-            _tasks: [keeper, sweeper],
+            _keeper: keeper,
+            _sweeper: sweeper,
         })
     }
 
-    /// Returns whether a recent heartbeat shows that others see this process as live.
+    /// Returns whether a recent renewal or heartbeat shows that others see this process as live.
     #[must_use]
     pub fn is_live(&self) -> bool {
         let lock = self.lock.borrow();
@@ -73,7 +77,9 @@ impl fmt::Debug for Registration {
 
 impl RegistrationRequest {
     async fn acquire(&self, locks: &Locks) -> Result<Arc<Lock>, KeyError> {
-        let lock = locks.wait_for(&self.name, &self.value, self.ttl).await?;
+        let lock = locks
+            .wait_for(&self.name, &self.value, self.ttl, true)
+            .await?;
         Ok(Arc::new(lock))
     }
 }
@@ -98,9 +104,13 @@ async fn keep_registered(
     }
 }
 
-/// Deletes the expired registrations among `entries`. A later registration repeats what fails here.
-async fn remove_expired(locks: Arc<Locks>, entries: Vec<Entry>) {
-    let keys = entries.iter().map(|entry| &entry.key);
+/// Deletes the expired registrations among `siblings`. A later one repeats what fails here.
+async fn remove_expired(
+    locks: Arc<Locks>,
+    siblings: impl Future<Output = Result<Listing, KeyError>>,
+) {
+    let Ok(listing) = siblings.await else { return };
+    let keys = listing.entries.iter().map(|entry| &entry.key);
     for name in keys.filter_map(|key| key.strip_suffix(LOCK_SUFFIX)) {
         let _ = remove_if_expired(&locks, name).await;
     }

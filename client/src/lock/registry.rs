@@ -1,6 +1,7 @@
-//! What the locks of one client share: its connections, and the ids of its claims.
+//! What the locks of one client share: its connections, its renewals, and the ids of its claims.
 
 use super::cleanup::LockCleanup;
+use super::renewer::Renewer;
 use crate::connector::Connector;
 use crate::pipeline::Pipelines;
 use crate::task::lock_ignoring_poison;
@@ -28,6 +29,7 @@ pub(super) struct LockRegistry {
     pub(super) pipelines: Arc<Pipelines>,
     pub(super) watch_permits: Arc<Semaphore>,
     pub(super) cleanup: LockCleanup,
+    pub(super) renewer: Renewer,
     /// The random beginning of this client's claim ids.
     claim_id_prefix: String,
     next_claim_number: AtomicU64,
@@ -46,6 +48,7 @@ impl LockRegistry {
             pipelines: Arc::clone(pipelines),
             watch_permits: Arc::new(Semaphore::new(WATCHES_MAX)),
             cleanup: LockCleanup::new(),
+            renewer: Renewer::new(pipelines),
             claim_id_prefix: format!("{:016x}-", u64::from_be_bytes(quorate_security::random())),
             next_claim_number: AtomicU64::new(0),
             active_claim_ids: Mutex::default(),

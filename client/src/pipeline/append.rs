@@ -5,11 +5,11 @@ use super::form::MergePolicy;
 use super::queue::Request;
 use crate::entries::{WRITE_TOO_LARGE_ERROR, Write, build_write_batch, check_key};
 use crate::key_error::KeyError;
-use crate::records::{builder_with_record, now_unix_ms};
+use crate::records::{builder_with_record, has_header, now_unix_ms};
 use bytes::Bytes;
 use quorate_format::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, Codec, NewRecord,
-    keyed_records, validate_and_detect_conditions,
+    is_condition_header, keyed_records, validate_and_detect_conditions,
 };
 use quorate_raft::Offset;
 use std::sync::Arc;
@@ -31,10 +31,12 @@ pub(crate) struct Append {
 impl Append {
     /// Checks a caller's batch. Also returns whether the batch has conditions.
     pub(crate) fn from_batch(batch: Bytes) -> Result<(Self, bool), KeyError> {
-        let Ok((info, has_conditions)) = validate_and_detect_conditions(&batch) else {
+        let Ok((info, needs_check)) = validate_and_detect_conditions(&batch) else {
             validate_batch(&batch).map_err(KeyError::Invalid)?;
             return Ok((Self::new(batch, 0, MergePolicy::Verbatim), false));
         };
+        // The leader also checks a TTL, but such a batch keeps its place among the appends.
+        let has_conditions = needs_check && has_header(&batch, is_condition_header);
         let form = if info.producer_id >= 0 {
             MergePolicy::Verbatim
         } else if has_conditions || info.codec != Codec::None {

@@ -77,6 +77,13 @@ struct Batch {
 }
 
 impl Batch {
+    /// Gives each call a batch of its own, so that a refusal fails only the call that causes it.
+    fn split_on_retry(&mut self) {
+        for call in &mut self.pending_calls {
+            call.request.merge_policy = MergePolicy::Alone;
+        }
+    }
+
     /// Returns the bytes for a retry on `session`. An older leader would refuse a floor.
     fn encode_for_retry(&self, session: &Session) -> Bytes {
         let mut bytes = self.bytes.to_vec();
@@ -210,7 +217,13 @@ impl WriteLane {
                 self.in_flight_batches.push_back(batch);
             }
             Err(error) => {
-                self.fail_batch(batch, &Arc::new(error));
+                if batch.is_merged && !batch.is_outcome_unknown {
+                    batch.split_on_retry();
+                    let calls = self.release_producer(batch);
+                    batching::requeue(&self.queue, calls);
+                } else {
+                    self.fail_batch(batch, &Arc::new(error));
+                }
                 self.is_draining = !self.in_flight_batches.is_empty();
             }
         }
@@ -378,9 +391,7 @@ impl WriteLane {
             if error.error_code() == Some(ErrorCode::MESSAGE_TOO_LARGE) {
                 self.merged_bytes_max = KEYED_BATCH_BYTES_MAX;
             }
-            for call in &mut batch.pending_calls {
-                call.request.merge_policy = MergePolicy::Alone;
-            }
+            batch.split_on_retry();
             self.mark_sequence_broken(Arc::clone(&error));
         } else {
             self.fail_batch(batch, &error);

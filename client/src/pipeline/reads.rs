@@ -1,5 +1,5 @@
 //! Pipelines the reads that need no long poll. A read can be repeated, so a retry only puts it back
-//! into the queue.
+//! into the queue. The same is true of a renewal, which therefore counts as a read here.
 //!
 //! Reads are sent in order for as long as all of them succeed. Under overload, the oldest ones have
 //! too little time left, and would all expire in flight. So each response that arrives after its
@@ -12,12 +12,14 @@ use super::read_window::ReadWindow;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
+use crate::renewal::Renewal;
 use crate::retry::{BACKOFF_MIN, jittered};
 use crate::session::{FetchSpec, FetchedRecords, Session};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_wire::ApiResponse;
 use quorate_wire::get_key::GetKeyResponse;
+use quorate_wire::renewal::RenewalRequest;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,12 +33,15 @@ pub(crate) enum ReadRequest {
     Key(Option<Bytes>),
     Records(FetchSpec),
     Offset(OffsetSpec),
+    Renewal(RenewalRequest),
 }
 
 pub(crate) enum ReadResult {
     Key(GetKeyResponse),
     Records(FetchedRecords),
     Offset(Offset),
+    /// The index and the result of each key that was not renewed.
+    Refusals(Vec<(usize, Renewal)>),
 }
 
 impl Request<ReadResult> for ReadRequest {}
@@ -111,6 +116,7 @@ impl Workload for ReadWorkload {
                     ReadRequest::Key(key) => session.queue_get_key(key.clone()),
                     ReadRequest::Records(spec) => session.queue_fetch(spec),
                     ReadRequest::Offset(spec) => session.queue_list_offsets(*spec),
+                    ReadRequest::Renewal(renewal) => session.queue_renewal(renewal),
                 };
                 match queued {
                     Ok(()) => self.in_flight_reads.push_back(SentRead {
@@ -139,6 +145,9 @@ impl Workload for ReadWorkload {
             ApiResponse::ListOffsets(response) => session
                 .parse_list_offsets_response(response)
                 .map(ReadResult::Offset),
+            ApiResponse::Produce(response) => session
+                .parse_renewal_response(response)
+                .map(ReadResult::Refusals),
             _ => unreachable!("a response has the API of its request"),
         };
         let verdict = match result {

@@ -65,6 +65,7 @@ async fn execute(
             key,
             value,
             if_absent,
+            ttl,
             conditions,
             ..
         } => {
@@ -75,6 +76,7 @@ async fn execute(
                 Write::put(key.as_bytes(), arg_bytes_or_default(value, input)),
                 Write::only_if,
             );
+            let write = ttl.iter().copied().fold(write, Write::with_ttl);
             printer.print_write_result(client.write(&[write]).await)
         }
         KeyCommand::Delete {

@@ -3,11 +3,14 @@
 use super::quorum_address::{Quorum, ReplicaReads};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
+use quorate_archive::parse_duration;
 use quorate_client::{Bytes, Condition};
+use quorate_format::TTL_RANGE_MS;
 use quorate_raft::Offset;
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStringExt;
+use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum KeyCommand {
@@ -16,9 +19,14 @@ pub(in crate::cli) enum KeyCommand {
 The exit code is 4 if a condition failed, in which case nothing was stored. It is 6 if the outcome
 is unknown, in which case you should read the key before you retry.
 
+With --ttl, the leader deletes the key after that time, and never earlier. A later put replaces the
+TTL, or removes it if it has none. An older quorum first needs `quorate quorum policy --set
+expiry=on`.
+
 Examples:
   quorate put color blue
   quorate put color green --if-offset 4
+  quorate put maintenance node-2 --ttl 30m
   quorate put logo < logo.png")]
     Put {
         /// Name of the key
@@ -29,6 +37,9 @@ Examples:
         /// Write only if the key does not exist
         #[arg(long, conflicts_with = "if_offset")]
         if_absent: bool,
+        /// Delete the key after this time, between 100ms and 30d [default: never]
+        #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
+        ttl: Option<Duration>,
         #[command(flatten)]
         conditions: Conditions,
         #[command(flatten)]
@@ -178,6 +189,13 @@ pub(super) fn parse_offset(text: &str) -> Result<Offset, &'static str> {
     number
         .map(Offset)
         .ok_or("an offset is a whole number, 0 or greater")
+}
+
+fn parse_ttl(text: &str) -> Result<Duration, &'static str> {
+    let is_in_range =
+        |ttl: &Duration| (ttl.as_millis().try_into()).is_ok_and(|ms| TTL_RANGE_MS.contains(&ms));
+    (parse_duration(text).ok().filter(is_in_range))
+        .ok_or("write a time between 100ms and 30d with its unit, such as 10s, 5m or 2h")
 }
 
 fn parse_other_key_condition(argument: OsString) -> Result<Condition, &'static str> {
