@@ -4,7 +4,9 @@ use super::client_locks::wait_for_waiters;
 use super::older_releases::{FIFTH, SIXTH, release, voters_running};
 use super::restoring::SMALL;
 use crate::common::keys::{client_of, set_policy, with_conditions};
-use crate::common::{CommandResult, Deadline, TestResult, WAIT_TIMEOUT, quorate, s, voter};
+use crate::common::{
+    CommandResult, Deadline, TestResult, WAIT_TIMEOUT, fixed_voter, quorate, s, voter,
+};
 use quorate_client::{
     Bytes, Client, ClientBuilder, KeyError, ListOptions, LiveMembers, Offset, OffsetSpec, Write,
 };
@@ -25,7 +27,7 @@ fn run_client(voter: &Voters, arguments: &[&str]) -> String {
     run_command(voter, arguments).expect_success()
 }
 
-async fn until(what: &str, mut is_done: impl AsyncFnMut() -> TestResult<bool>) -> TestResult {
+pub async fn until(what: &str, mut is_done: impl AsyncFnMut() -> TestResult<bool>) -> TestResult {
     let deadline = Deadline::after(WAIT_TIMEOUT);
     while !is_done().await? {
         deadline.check(what);
@@ -196,7 +198,7 @@ async fn shared_keys_follow_in_the_background_and_report_an_outage() -> TestResu
     until("the copy is back", async || Ok(!shared.is_cut_off())).await
 }
 
-async fn wait_for_members(members: &mut LiveMembers, ids: &[&str]) -> TestResult {
+pub async fn wait_for_members(members: &mut LiveMembers, ids: &[&str]) -> TestResult {
     loop {
         let live = timeout(WAIT_TIMEOUT, members.next()).await??;
         if live.iter().map(|member| &member.id).eq(ids) {
@@ -207,7 +209,11 @@ async fn wait_for_members(members: &mut LiveMembers, ids: &[&str]) -> TestResult
 
 #[test]
 fn registration_disappears_during_a_pause_and_returns_after_it() -> TestResult {
-    let voter = voter().start()?;
+    check_paused_registration(voter().start()?)?;
+    check_paused_registration(with_conditions(fixed_voter().start()?))
+}
+
+fn check_paused_registration(voter: Voters) -> TestResult {
     // The tasks of such a runtime are paused between its calls of `block_on`.
     let runtime = || Builder::new_current_thread().enable_all().build();
     let (paused, other) = (runtime()?, runtime()?);
@@ -235,8 +241,8 @@ fn registration_disappears_during_a_pause_and_returns_after_it() -> TestResult {
 }
 
 #[test]
-fn new_registration_removes_the_keys_of_an_expired_one() -> TestResult {
-    let voter = voter().start()?;
+fn new_registration_without_expiry_removes_the_keys_of_an_expired_one() -> TestResult {
+    let voter = with_conditions(fixed_voter().start()?);
     let runtime = || Builder::new_current_thread().enable_all().build();
     let (paused, other) = (runtime()?, runtime()?);
     let member = paused.block_on(client_of(&voter))?;

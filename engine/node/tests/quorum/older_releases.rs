@@ -1,6 +1,7 @@
 //! Tests upgrades, downgrades and mixed quorums with older releases, which the script
 //! `build-releases` builds from the repository's history. `.ci/release upgrades` runs them.
 
+mod expiry;
 mod key_index;
 
 use crate::common::keys::{set_policy, with_conditions};
