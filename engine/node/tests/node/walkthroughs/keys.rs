@@ -49,10 +49,15 @@ fn first_readme_example_stores_a_value() -> TestResult {
 fn documented_key_commands_work() -> TestResult {
     let [commands, switch] = ["Commands", "Switch conditions on"]
         .map(|section| blocks("docs/keys.md", section).remove(0).code);
-    let printed = on_new_dev(&(with_true_offset(&commands) + &switch), 1)?;
+    let expiry = ["Switch expiry on", "Give a key a TTL"]
+        .map(|section| blocks("docs/expiry.md", section).remove(0).code);
+    let code = with_true_offset(&commands) + &switch + &expiry.concat() + "quorate get maintenance";
+    let printed = on_new_dev(&code, 1)?;
     for part in [
         r#"{"entries":[{"key":"color","value":"green","offset":"#,
         "conditions=on",
+        "expiry=on",
+        "node-2",
     ] {
         assert!(printed.contains(part), "{printed}");
     }
