@@ -1,12 +1,13 @@
 //! Reads the manifests of a whole archive, and finds the files that are damaged, missing or
 //! foreign.
 
+use crate::archive::Archive;
 use crate::error::ArchiveError;
-use crate::file::StoredFile;
+use crate::file::{StoredFile, read_ahead};
 use crate::layout::{file_directories, files, leading_number, partition_chain_directories};
 use crate::manifest::Manifest;
 use std::collections::{BTreeMap, HashMap};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// A base and its pieces.
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub struct Chain {
 /// The chains of an archive, oldest first.
 #[derive(Debug)]
 pub struct Catalog {
-    pub(crate) root: PathBuf,
+    pub(crate) root: Archive,
     /// The chains. There is at least one.
     pub chains: Vec<Chain>,
     /// The chain directories of earlier archives in the same place, which are not read.
@@ -32,22 +33,28 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Reads all manifests in `root`, and all content too if `checks_content`.
+    /// Reads all manifests in a directory or a bucket, and all content too if `checks_content`.
     ///
     /// # Errors
     /// Fails if the directory cannot be listed or has no archive.
-    pub fn read(root: &Path, checks_content: bool) -> Result<Self, ArchiveError> {
+    pub fn read(location: &Path, checks_content: bool) -> Result<Self, ArchiveError> {
+        let root = &Archive::open(location)?;
         let mut manifests = HashMap::new();
         let mut faults = BTreeMap::new();
         let (directories, earlier_directories) = partition_chain_directories(root)?;
         for chain in directories {
             for directory in file_directories(root, &chain)? {
-                for name in files(root, &directory)? {
-                    let checked = StoredFile::open(root, &name).and_then(|file| {
+                let names = files(root, &directory)?;
+                let opened = read_ahead(&names, |name| StoredFile::open(root, name));
+                for (name, file) in names.iter().zip(opened) {
+                    let checked = file.and_then(|file| {
                         manifests.insert(name.clone(), file.manifest.clone());
                         checks_content.then(|| file.check_content()).transpose()
                     });
-                    faults.extend(checked.err().map(|error| (name, error)));
+                    match checked {
+                        Err(error @ ArchiveError::Request(_)) => return Err(error),
+                        checked => faults.extend(checked.err().map(|error| (name.clone(), error))),
+                    }
                 }
             }
         }
@@ -75,7 +82,7 @@ fn chain_number_of(path: &str) -> u32 {
 
 /// Adds a fault for each file that the next run's file links to, and that is missing or another.
 fn find_broken_links(
-    root: &Path,
+    root: &Archive,
     manifests: &HashMap<String, Manifest>,
     faults: &mut BTreeMap<String, ArchiveError>,
 ) {

@@ -26,6 +26,9 @@ pub enum ArchiveError {
         /// The underlying error.
         source: io::Error,
     },
+    /// A request to a bucket has failed, which says nothing about its files.
+    #[error("{0}")]
+    Request(String),
     /// The restored backup cannot be written.
     #[error(transparent)]
     Backup(#[from] StorageError),
@@ -52,12 +55,30 @@ impl ArchiveError {
         ))
     }
 
+    /// Returns whether a file is proven to be bad, as opposed to unreadable for now.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(self, Self::BadFile { .. })
+    }
+
+    /// Returns whether the disk or the quota is full.
+    #[must_use]
+    pub fn is_full_disk(&self) -> bool {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        let Self::Io { source, .. } = self else {
+            return false;
+        };
+        matches!(source.kind(), StorageFull | QuotaExceeded)
+    }
+
     /// Returns a function that adds the operation and the path to an I/O error.
     pub(crate) fn io(operation: &'static str, path: &Path) -> impl Fn(io::Error) -> Self {
-        move |source| Self::Io {
-            operation,
-            path: path.to_owned(),
-            source,
+        // The download of an object wraps its error, which is already complete.
+        move |source| {
+            source.downcast().unwrap_or_else(|source| Self::Io {
+                operation,
+                path: path.to_owned(),
+                source,
+            })
         }
     }
 }

@@ -1,10 +1,8 @@
 //! Finds the files of an archive by their names. Other files, such as those of a copying tool, are
 //! ignored.
 
+use crate::archive::Archive;
 use crate::error::ArchiveError;
-use std::fs;
-use std::io::ErrorKind;
-use std::path::Path;
 
 /// Returns the number with which the last component of `path` begins.
 pub(crate) fn leading_number(path: &str) -> Option<u32> {
@@ -15,26 +13,16 @@ pub(crate) fn leading_number(path: &str) -> Option<u32> {
 /// Returns the paths in the archive's directory `parent` whose names are numbered and satisfy
 /// `is_wanted`, in the order of their numbers.
 fn list(
-    root: &Path,
+    root: &Archive,
     parent: &str,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<String>, ArchiveError> {
-    let dir = root.join(parent);
-    let failed = ArchiveError::io("list", &dir);
-    let entries = match fs::read_dir(&dir) {
-        // A run may be pruning the chain.
-        Err(error) if error.kind() == ErrorKind::NotFound && !parent.is_empty() => {
-            return Ok(Vec::new());
-        }
-        entries => entries.map_err(&failed)?,
-    };
     let separator = if parent.is_empty() { "" } else { "/" };
     let mut paths = Vec::new();
-    for entry in entries {
-        let name = entry.map_err(&failed)?.file_name();
-        if let Some(name) = name.to_str().filter(|name| is_wanted(name)) {
+    for name in root.store.list(parent)? {
+        if is_wanted(&name) {
             let path = format!("{parent}{separator}{name}");
-            paths.extend(leading_number(name).map(|number| (number, path)));
+            paths.extend(leading_number(&name).map(|number| (number, path)));
         }
     }
     paths.sort_unstable();
@@ -54,7 +42,7 @@ pub(crate) fn archive_id_of(name: &str) -> Option<i64> {
 /// Returns the chain directories of the newest archive in `root`, and those of any earlier ones.
 /// Both lists begin with the lowest number.
 pub(crate) fn partition_chain_directories(
-    root: &Path,
+    root: &Archive,
 ) -> Result<(Vec<String>, Vec<String>), ArchiveError> {
     let all = list(root, "", |name| archive_id_of(name).is_some())?;
     let newest = all.iter().filter_map(|name| archive_id_of(name)).max();
@@ -64,17 +52,17 @@ pub(crate) fn partition_chain_directories(
 }
 
 /// Returns the directories of the chains, oldest first.
-pub(crate) fn chain_directories(root: &Path) -> Result<Vec<String>, ArchiveError> {
+pub(crate) fn chain_directories(root: &Archive) -> Result<Vec<String>, ArchiveError> {
     Ok(partition_chain_directories(root)?.0)
 }
 
 /// Returns the directories of a chain that have its files, oldest first.
-pub(crate) fn file_directories(root: &Path, chain: &str) -> Result<Vec<String>, ArchiveError> {
+pub(crate) fn file_directories(root: &Archive, chain: &str) -> Result<Vec<String>, ArchiveError> {
     list(root, chain, |name| !name.contains('-'))
 }
 
 /// Returns the files in one of those directories, oldest first.
-pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<String>, ArchiveError> {
+pub(crate) fn files(root: &Archive, directory: &str) -> Result<Vec<String>, ArchiveError> {
     list(root, directory, |name| {
         name.ends_with(".base") || name.ends_with(".piece")
     })

@@ -1,5 +1,6 @@
-//! The archive of a continuous backup: a directory of immutable files. `docs/archive.md` describes
-//! the format. This crate is internal to Quorate's commands, and its API may change in any release.
+//! The archive of a continuous backup: immutable files in a directory or a bucket.
+//! `docs/archive-reference.md` describes the format.
+//! This crate is internal to Quorate's commands, and its API may change in any release.
 //!
 //! Each *run* of the archiver writes one file. The first run of a *chain* writes a *base*, which
 //! has what a backup has. Each later run writes a *piece* with the batches since the run before it.
@@ -12,21 +13,32 @@
 #![doc(hidden)]
 #![forbid(unsafe_code)]
 
+mod archive;
+mod bucket;
 mod catalog;
+mod check;
+mod directory;
 mod error;
 mod file;
 mod layout;
 mod manifest;
+mod pruning;
 mod restore;
+mod store;
+#[cfg(test)]
+mod tests;
 mod time;
+mod upkeep;
 mod users;
 mod writer;
 
+pub use archive::is_bucket;
 pub use catalog::{Catalog, Chain};
 pub use error::ArchiveError;
 pub use file::NewFile;
 pub use manifest::{BatchId, FileLink, LogEnd, Manifest};
 pub use restore::{Moment, RestorePlan};
 pub use time::{format_time, parse_duration, parse_time};
+pub use upkeep::{SHORT_PERIOD, Upkeep};
 pub use users::{check_users_continue, first_fault_after, is_secured};
-pub use writer::{ArchiveWriter, Head};
+pub use writer::{ArchiveWriter, Head, IntactChain};

@@ -1,5 +1,6 @@
 //! The description of one run, which ends each file of an archive.
 
+use crate::upkeep::Upkeep;
 use quorate_format::BatchHeader;
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +91,9 @@ pub struct Manifest {
     pub may_follow_rollback: bool,
     /// When the run ended by the archiver's clock, in milliseconds since the Unix epoch.
     pub ended_ms: i64,
+    /// What each run hands on to the next one, for checks, pruning and metrics.
+    #[serde(default)]
+    pub upkeep: Upkeep,
     /// The file of the previous run, even if that belongs to another chain.
     pub previous: Option<FileLink>,
     /// The base of the chain, or `None` if this file is the base.
@@ -130,6 +134,23 @@ impl Manifest {
             id => format!("-{id}"),
         };
         format!("{chain:06}-{history_id:016x}{archive}/{directory:05}/{name}")
+    }
+
+    /// Returns when the run ended by the [steady clock](Upkeep::steady_ms).
+    #[must_use]
+    pub fn steady_ms(&self) -> i64 {
+        self.upkeep.steady_ms.unwrap_or(self.ended_ms)
+    }
+
+    /// Returns whether some states between the `previous` run and this one are not archived.
+    #[must_use]
+    pub fn leaves_gap_after(&self, previous: &Self) -> bool {
+        self.timeline != previous.timeline || previous.end_offset < self.start_offset
+    }
+
+    /// Returns the size of the batches and the metadata.
+    pub(crate) fn content_bytes(&self) -> u64 {
+        self.batch_bytes + self.metadata_bytes
     }
 
     pub(crate) fn link(&self) -> FileLink {

@@ -1,5 +1,6 @@
 //! Selects a moment of an archive, and writes it as an ordinary backup file.
 
+use crate::archive::Archive;
 use crate::catalog::{Catalog, Chain};
 use crate::error::ArchiveError;
 use crate::file::StoredFile;
@@ -24,7 +25,7 @@ pub enum Moment {
 /// A backup that is about to be written from an archive.
 #[derive(Debug)]
 pub struct RestorePlan<'a> {
-    root: &'a Path,
+    root: &'a Archive,
     /// The base and the pieces up to the one that has the moment.
     runs: &'a [Manifest],
     /// The offset below which the backup has all records. It has none from there on.
@@ -292,8 +293,8 @@ impl<'a> RestorePlan<'a> {
         metadata.first_readable_offset = metadata.first_readable_offset.min(end);
         let mut backup = metadata.begin_backup(path, last.ended_ms)?;
         backup.set_quorum_epoch(Epoch(last.epoch));
-        let copied = self.runs.iter().try_for_each(|run| {
-            StoredFile::open_linked(self.root, &run.link())?.for_each_batch(|header, batch| {
+        let copied = StoredFile::open_each(self.root, self.runs).try_for_each(|file| {
+            file?.for_each_batch(|header, batch| {
                 let is_state = StateMachineBatch::decode(batch).is_some();
                 if is_state || start < header.end_offset() && header.end_offset() <= end {
                     backup.add(batch)?;

@@ -1,7 +1,10 @@
 //! `quorate archive`: a continuous backup, and the restore of any of its moments.
 
 mod continuity;
+mod decision;
 mod increment;
+mod metrics;
+mod prune;
 mod replacement;
 mod scratch;
 mod update;
@@ -18,6 +21,7 @@ use users::{choose_users, describe_users};
 pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
     match command {
         ArchiveCommand::Update(args) => Ok(update::run(args)?),
+        ArchiveCommand::Prune { dir, keep, yes } => Ok(prune::run(dir, *keep, *yes)?),
         ArchiveCommand::Verify { dir, json } => verify::run(dir, *json),
         ArchiveCommand::Restore {
             moment,

@@ -309,6 +309,12 @@ pub(super) fn invalid_request(message: impl Into<String>) -> CliError {
 
 impl From<ArchiveError> for CliError {
     fn from(error: ArchiveError) -> Self {
+        if error.is_full_disk() {
+            return invalid_request(format!(
+                "{error}. Enlarge the disk, or remove old chains with `quorate archive prune`. If \
+                 the archive has only one chain, move it to another disk, and a run begins anew"
+            ));
+        }
         invalid_request(error.to_string())
     }
 }

@@ -3,6 +3,10 @@
 //! The copy begins at the last archived batch. A log that has another batch there was rolled back.
 //! From the archived end on, the offsets must have no hole, because a hole means that compaction or
 //! retention has been there first.
+//!
+//! Two things keep a quiet log from looking like that. If the epochs prove that the log continues
+//! the run, its last batch need not exist any more. And the run has seen that only control records
+//! lie between its end and the end of the log, so those offsets may have a hole.
 
 use crate::cli::backup_source::{BackupSource, LogContent};
 use crate::cli::copy::fetch_local_log_start;
@@ -11,6 +15,7 @@ use quorate_archive::{BatchId, Manifest, NewFile};
 use quorate_client::{Bytes, Client, ClientError, OffsetSpec};
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{ErrorCode, Offset};
+use quorate_terminal::progress::Meter;
 use quorate_wire::fetch_state::FetchStateRequest;
 
 const FETCH_WAIT_MS: i32 = 500;
@@ -18,6 +23,9 @@ const FETCH_BYTES_MAX: i32 = 4 << 20;
 
 /// The number of consecutive responses without a batch after which the run fails.
 const EMPTY_RESPONSES_MAX: u32 = 30;
+
+/// The size above which a piece shows its progress.
+const SILENT_BYTES_MAX: u64 = 16 << 20;
 
 /// The result of trying to continue a chain.
 pub(super) enum Increment {
@@ -92,12 +100,15 @@ impl BackupSource {
         Ok(header.as_ref().map(BatchId::from))
     }
 
-    /// Adds the batches after the run `head` to `file`.
+    /// Adds the batches after the run `head` to `file`. `is_proven` says whether the log is known
+    /// to continue the [`Manifest::log_end`] of that run.
     pub(super) async fn copy_increment(
         &self,
         client: &mut Client,
         head: &Manifest,
-        file: &mut NewFile,
+        is_proven: bool,
+        file: &mut NewFile<'_>,
+        meter: &mut Meter,
     ) -> Result<Increment, CliError> {
         let archived_end = Offset(head.end_offset);
         let (wanted_end, log_start) = match self.content {
@@ -111,12 +122,28 @@ impl BackupSource {
         if last_batch.is_some_and(|last| wanted_end.0 < last.end_offset) {
             return Ok(Increment::RolledBack);
         }
+        let quiet_end = match (&self.content, head.log_end) {
+            (LogContent::Records(_), Some(end)) => Offset(end.offset),
+            _ => Offset(0),
+        };
+        // The records from this offset on must all be there.
+        let needed_from = archived_end.max(quiet_end);
         let mut unchecked = last_batch;
         let mut next = last_batch.map_or(log_start.min(archived_end), |last| Offset(last.offset));
+        let skips_comparison = is_proven && archived_end <= quiet_end;
+        if skips_comparison {
+            (unchecked, next) = (None, archived_end);
+        }
         let mut empty_count = 0;
-        while next < wanted_end {
+        'fetch: while next < wanted_end {
+            // A response from a snapshot is compacted to its end. One that begins later may not be.
+            let may_skip = next < needed_from;
             let Some(bytes) = self.read_batches(client, next).await? else {
-                return Ok(Increment::Removed);
+                if !may_skip || unchecked.is_some() {
+                    return Ok(Increment::Removed);
+                }
+                next = needed_from;
+                continue;
             };
             empty_count += 1;
             for batch in batches(&bytes) {
@@ -132,14 +159,18 @@ impl BackupSource {
                         }
                         return self.explain_difference(client, next).await;
                     }
-                } else if header.base_offset < archived_end {
+                } else if header.base_offset < archived_end && !skips_comparison {
                     if self.is_comparable(&header) {
                         return Ok(Increment::RolledBack);
                     }
                 } else if header.base_offset != next.max(archived_end)
                     || header.count != header.last_offset_delta + 1
                 {
-                    return Ok(Increment::Removed);
+                    if !may_skip {
+                        return Ok(Increment::Removed);
+                    }
+                    next = next.max(needed_from);
+                    continue 'fetch;
                 } else {
                     file.add(&bytes[range])?;
                     last_batch = Some(id)
@@ -148,7 +179,12 @@ impl BackupSource {
                 }
                 (next, empty_count) = (header.end_offset(), 0);
             }
-            if empty_count == EMPTY_RESPONSES_MAX {
+            if file.batch_bytes() > SILENT_BYTES_MAX {
+                let bytes_per_offset = file.batch_bytes() / next.0.abs_diff(archived_end.0);
+                let left = (wanted_end.0 - next.0).max(0).cast_unsigned() * bytes_per_offset;
+                meter.tell(file.batch_bytes(), file.batch_bytes() + left);
+            }
+            if empty_count >= EMPTY_RESPONSES_MAX {
                 let text = format!("the leader returns no records from offset {next}. Try again");
                 return Err(invalid_request(text));
             }

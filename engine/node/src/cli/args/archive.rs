@@ -20,11 +20,28 @@ The exit code is 1 if a file is damaged, missing or from another archive.
 Example:
   quorate archive verify /var/backups/quorate")]
     Verify {
-        /// Directory of the archive
+        /// Directory of the archive, or s3://BUCKET/PREFIX
         dir: PathBuf,
         /// Print one JSON object
         #[arg(long)]
         json: bool,
+    },
+    /// Remove the old chains of an archive that no run updates, such as a copy
+    #[command(after_help = "\
+The command removes what `quorate archive update --keep` would, and needs no quorum. It never
+removes the newest chain.
+
+Example:
+  quorate archive prune /mnt/copy/quorate --keep 30d")]
+    Prune {
+        /// Directory of the archive, or s3://BUCKET/PREFIX
+        dir: PathBuf,
+        /// Keep the moments of this period before the newest run, such as 7d
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        keep: Duration,
+        /// Confirm a period of less than an hour
+        #[arg(long)]
+        yes: bool,
     },
     /// Write one moment of an archive as an ordinary backup file
     #[command(after_help = "\
@@ -70,10 +87,14 @@ The first run writes a base, which has all that a backup has. Each later run add
 new records, so you can run the command every minute. It needs the permissions of `quorate snapshot
 save`. --bootstrap-controller works only for quorate-etcd and embedded state machines.
 
-Example:
+A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or a role, and AWS_REGION. For another
+store than Amazon's, set AWS_ENDPOINT_URL.
+
+Examples:
+  quorate archive update s3://backups/quorate --keep 7d --bootstrap-server 127.0.0.1:9092
   quorate archive update /var/backups/quorate --keep 7d --bootstrap-server 127.0.0.1:9092")]
 pub(in crate::cli) struct UpdateArgs {
-    /// Directory of the archive
+    /// Directory of the archive, or s3://BUCKET/PREFIX
     pub dir: PathBuf,
     #[command(flatten)]
     pub bootstrap: Bootstrap,
@@ -86,7 +107,10 @@ pub(in crate::cli) struct UpdateArgs {
     /// Continue the archive with this cluster, which has replaced the archived one
     #[arg(long, value_name = "CLUSTER_ID", allow_hyphen_values = true)]
     pub accept_cluster: Option<String>,
-    /// After a success, write its time to this file for Prometheus' textfile collector
+    /// Exit with 1 after the update if this run has left a gap or found damage
+    #[arg(long)]
+    pub fail_on_gap: bool,
+    /// Write the times of the last success, gap and damage for Prometheus' textfile collector
     #[arg(long, value_name = "FILE")]
     pub metrics_file: Option<PathBuf>,
     /// Show progress on standard error even if it is not a terminal

@@ -1,0 +1,44 @@
+//! `quorate archive prune`, and the pruning at the end of `quorate archive update`.
+
+use crate::cli::connect::unix_ms;
+use crate::cli::error::{CliError, invalid_request};
+use crate::cli::output::print_lines;
+use quorate_archive::{ArchiveWriter, SHORT_PERIOD};
+use std::path::Path;
+use std::time::Duration;
+
+pub(super) fn describe_short_period(keep: Duration) -> String {
+    format!(
+        "--keep is only {} seconds. The unit m means minutes, and a month is 30d",
+        keep.as_secs_f64()
+    )
+}
+
+pub(super) fn remove_chains(writer: &ArchiveWriter, chains: &[String]) -> Result<(), CliError> {
+    for chain in chains {
+        writer.remove_chain(chain)?;
+        print_lines(&[format!("pruned {chain}")])?;
+    }
+    Ok(())
+}
+
+pub(super) fn run(archive: &Path, keep: Duration, is_confirmed: bool) -> Result<(), CliError> {
+    let (writer, mut last) = ArchiveWriter::open_existing(archive)?;
+    let now_ms = unix_ms();
+    if keep < SHORT_PERIOD {
+        // No run can succeed on a full disk, so the time since the last one must count.
+        last = last.moved_to(now_ms);
+    }
+    let chains = writer.expired_chains(&last, keep, now_ms)?;
+    if chains.is_empty() {
+        return print_lines(&["nothing to prune: the kept period needs each chain".to_owned()]);
+    }
+    if keep < SHORT_PERIOD && !is_confirmed {
+        return Err(invalid_request(format!(
+            "{}. If you mean that, add --yes to remove {}",
+            describe_short_period(keep),
+            chains.join(", ")
+        )));
+    }
+    remove_chains(&writer, &chains)
+}
