@@ -14,6 +14,7 @@ use crate::identity::history::HistoryId;
 use crate::identity::name::QuorumNameHashes;
 use crate::identity::quorum_identity::QuorumIdentity;
 use crate::identity::rollback::EpochChecksum;
+use crate::membership::formats::combine_log_versions;
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
 use crate::mutant::{Guard, Mutant};
@@ -376,7 +377,8 @@ impl Raft {
             return self.on_request_failed(now, from, id, RequestFailure::Disconnected, out);
         }
         let stored = stamp.map_or(0, |stamp| stamp.stored_log_version);
-        self.log_versions.highest_peer_version = self.log_versions.highest_peer_version.max(stored);
+        let highest = &mut self.log_versions.highest_peer_version;
+        *highest = combine_log_versions(*highest, stored);
         if let Response::Vote(vote) = response
             && vote.leader.leader_id.is_none()
             && self.has_wrong_directory_id(from)

@@ -41,8 +41,8 @@ pub const LOG_VERSION_MAX: u8 = LOG_VERSION_EXPIRY;
 /// A bit that is set in a version above 3 if the log may store users and ACL rules.
 ///
 /// A node that has stored version 3 no longer trusts its security files. A quorum can use a later
-/// version without having moved its users, so the version alone cannot say that. The bit is the
-/// highest in use, so a stored or requested version still only rises.
+/// version without having moved its users, so the version alone cannot say that. Versions are
+/// therefore joined with [`combine_log_versions`], and not compared as numbers.
 #[doc(hidden)]
 pub const LOG_ACCESS_CONTROL_FLAG: u8 = 0x40;
 
@@ -69,6 +69,12 @@ pub fn combine_log_versions(first: u8, second: u8) -> u8 {
     } else {
         number
     }
+}
+
+/// Returns whether a log of `version` may have all the records that `needed` allows. A higher
+/// number is not enough, because it may lack the flag for access control.
+fn covers_log_version(version: u8, needed: u8) -> bool {
+    combine_log_versions(version, needed) == version
 }
 
 /// The highest log version that Kafka nodes can read. They do not persist a version.
@@ -110,6 +116,21 @@ impl Default for LogFormatVersions {
     }
 }
 
+impl LogFormatVersions {
+    /// Returns the version to persist, unless the stored one covers `own` and all that is needed.
+    fn version_to_persist(&self, own: u8) -> Option<u8> {
+        let needed = [
+            own,
+            self.requested_version,
+            self.version_required_by_records,
+        ];
+        let wanted = needed
+            .into_iter()
+            .fold(self.stored_version, combine_log_versions);
+        (wanted != self.stored_version).then_some(wanted)
+    }
+}
+
 impl Raft {
     /// Prepares the quorum for records that need log `version`. Retry until this succeeds before
     /// appending such a record.
@@ -124,18 +145,9 @@ impl Raft {
         out: &mut Outputs,
     ) -> Result<(), VoterChangeError> {
         self.check_voter_change_allowed()?;
-        let in_use = self.log_version_in_use();
-        if combine_log_versions(in_use, version) == in_use {
+        if covers_log_version(self.log_version_in_use(), version) {
             return Ok(());
         }
-        // The voters may have stored more than the log uses, and must not forget that.
-        let versions = &self.log_versions;
-        let version = match version {
-            ..LOG_VERSION_ACCESS_CONTROL => version,
-            _ => [in_use, versions.stored_version, versions.requested_version]
-                .into_iter()
-                .fold(version, combine_log_versions),
-        };
         self.negotiate_log_version(now, version, &[], out)
             .map_err(VoterChangeError::Unsupported)
     }
@@ -256,9 +268,11 @@ impl Raft {
         };
         let too_old = leader.observers.iter_active(now).filter(is_too_old);
         let too_old: Vec<NodeId> = too_old.map(|observer| observer.key.id).collect();
-        let mut waiting = voters_without(&|stamp| stamp.stored_log_version >= version);
-        self.log_versions.requested_version = self.log_versions.requested_version.max(version);
-        if self.log_versions.stored_version < version {
+        let mut waiting =
+            voters_without(&|stamp| covers_log_version(stamp.stored_log_version, version));
+        let versions = &mut self.log_versions;
+        versions.requested_version = combine_log_versions(versions.requested_version, version);
+        if !covers_log_version(versions.stored_version, version) {
             waiting.push(self.local_id());
         }
         if !waiting.is_empty() {
@@ -288,11 +302,9 @@ impl Raft {
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
     pub(crate) fn on_log_version_requested(&mut self, version: u8) {
-        if version > self.log_versions.requested_version
-            && log_version_number(version) <= self.log_versions.readable_version
-            && self.is_voter()
-        {
-            self.log_versions.requested_version = version;
+        if log_version_number(version) <= self.log_versions.readable_version && self.is_voter() {
+            let requested = &mut self.log_versions.requested_version;
+            *requested = combine_log_versions(*requested, version);
         }
     }
 
@@ -328,12 +340,7 @@ impl Raft {
     pub(crate) fn log_version_to_persist(&self) -> Option<u8> {
         // The log writer stores the version before a record that names the voters.
         let own = self.log_version_in_use() * u8::from(!self.has_voters_in_log());
-        let wanted = self
-            .log_versions
-            .requested_version
-            .max(own)
-            .max(self.log_versions.version_required_by_records);
-        (wanted > self.log_versions.stored_version).then_some(wanted)
+        self.log_versions.version_to_persist(own)
     }
 
     /// Returns a mismatch if the peer's release is too old to read this log.
@@ -351,6 +358,30 @@ impl Raft {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// An interrupted switch can leave one voter with a version that the next leader lacks.
+    #[test]
+    fn voter_that_stored_the_expiry_version_still_stores_the_flag_for_access_control() {
+        let mut versions = LogFormatVersions {
+            stored_version: LOG_VERSION_EXPIRY,
+            requested_version: LOG_VERSION_ACCESS_CONTROL,
+            ..LogFormatVersions::default()
+        };
+        assert!(!covers_log_version(
+            versions.stored_version,
+            LOG_VERSION_ACCESS_CONTROL
+        ));
+        versions.stored_version = versions.version_to_persist(0).unwrap();
+        assert_eq!(
+            versions.stored_version,
+            LOG_VERSION_EXPIRY | LOG_ACCESS_CONTROL_FLAG
+        );
+        assert!(covers_log_version(
+            versions.stored_version,
+            LOG_VERSION_ACCESS_CONTROL
+        ));
+        assert_eq!(versions.version_to_persist(0), None);
+    }
 
     #[test]
     fn combined_version_allows_access_records_only_if_one_of_its_parts_does() {
