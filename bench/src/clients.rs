@@ -5,13 +5,18 @@
 //! - `appender`, `library` and `reader` use `quorate-client`.
 //! - `grpc`, `librdkafka` and `nats` are the clients of other systems.
 //! - `key_calls` is the key-value workload, with `etcd_keys` and `nats_keys` for the rivals.
-//! - `readers` follows the log of Quorate or etcd on many connections, in a child process.
+//! - `readers` follows the log of Quorate or etcd on many connections, and `workers` registers many
+//!   clients as members. Both run in a `child` process.
+//! - `etcd_link` is a connection to etcd that survives the loss of a member.
 //! - `failover_writers` is a light load that retries at the next node, for Quorate and etcd alike.
 
 pub(crate) mod appender;
+mod child;
 pub(crate) mod consumer;
 #[cfg(feature = "peers")]
 pub(crate) mod etcd_keys;
+#[cfg(feature = "peers")]
+pub(crate) mod etcd_link;
 pub(crate) mod failover_writers;
 #[cfg(feature = "peers")]
 pub(crate) mod grpc;
@@ -28,6 +33,7 @@ mod not_built;
 pub(crate) mod reader;
 pub(crate) mod readers;
 pub(crate) mod session;
+pub(crate) mod workers;
 pub(crate) mod writers;
 
 use crate::measure::Outcome;

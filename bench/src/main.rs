@@ -27,7 +27,7 @@ mod systems;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use commands::commit_cost::{costs, echo, loops, stages, writes};
 use commands::comparisons::{
-    compare, etcd_api, keys, kubernetes, libraries, readers, rivals, volumes,
+    compare, etcd_api, fleet, keys, kubernetes, libraries, readers, rivals, volumes,
 };
 use commands::help;
 use commands::local_quorum::{
@@ -123,6 +123,15 @@ enum Command {
     /// The process that `readers` starts for its readers
     #[command(hide = true)]
     ReaderProcess,
+    /// Compare what a fleet of registered workers costs the leader with etcd's leases, in one run
+    ///
+    /// The command also counts the workers that expire wrongly during faults, and measures how soon
+    /// a dead one disappears. It needs `ss` of iproute2. For etcd, run `bench/peers/get` first, and
+    /// build with `--features peers`.
+    Fleet(fleet::Arguments),
+    /// The process that `fleet` starts for its workers
+    #[command(hide = true)]
+    WorkerProcess,
     /// Measure memory, start, get and list of one voter, by the number of its keys
     KeyIndex(key_index::Arguments),
     /// Compare the embedded engine with openraft and dragonboat, in one run
@@ -210,6 +219,7 @@ fn run(command: Command) -> Outcome<()> {
             | Command::LibraryNode(_)
             | Command::ReaderProcess
             | Command::Report(_)
+            | Command::WorkerProcess
     ) {
         output::show_progress();
         if !machine::has_uring() && !matches!(command, Command::Flamegraph(_)) {
@@ -228,6 +238,8 @@ fn run(command: Command) -> Outcome<()> {
         Command::Costs(arguments) => costs::run(&arguments),
         Command::Readers(arguments) => readers::run(&arguments),
         Command::ReaderProcess => clients::readers::serve(),
+        Command::Fleet(arguments) => fleet::run(&arguments),
+        Command::WorkerProcess => clients::workers::serve(),
         Command::Reading(arguments) => reading::run(&arguments),
         Command::Scale(arguments) => scale::run(&arguments),
         Command::Disturbed(arguments) => disturbed::run(&arguments),

@@ -18,6 +18,7 @@ pub(crate) mod statistics;
 pub(crate) mod sweep;
 pub(crate) mod table;
 pub(crate) mod tasks;
+pub(crate) mod traffic;
 
 pub(crate) use latency::Latencies;
 pub(crate) use plan::Plan;

@@ -4,9 +4,11 @@
 //! Most measurements run this binary again with `--json`. Each topic has a module that turns the
 //! output into a page. `origin` records where and when results were measured.
 
+mod contenders;
 mod defects;
 mod etcd;
 mod failover;
+mod fleet;
 mod functions;
 mod keys;
 mod kubernetes;
@@ -36,7 +38,7 @@ const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The pages of `report all`.
-const PAGES: [&str; 11] = [
+const PAGES: [&str; 12] = [
     "performance",
     "etcd",
     "kubernetes",
@@ -44,13 +46,14 @@ const PAGES: [&str; 11] = [
     "failover",
     "defects",
     "readers",
+    "fleet",
     "keys",
     "security",
     "snapshots",
     "storage",
 ];
 
-const TOPICS: [&str; 15] = [
+const TOPICS: [&str; 16] = [
     "all",
     "performance",
     "scale",
@@ -60,6 +63,7 @@ const TOPICS: [&str; 15] = [
     "failover",
     "defects",
     "readers",
+    "fleet",
     "snapshots",
     "security",
     "keys",
@@ -92,8 +96,8 @@ pub(crate) struct Arguments {
     /// The same for the report `defects`, whose parts are the values of `failover --defect`
     #[arg(long, value_delimiter = ',', hide_possible_values = true)]
     defect: Vec<Defect>,
-    /// Measure nothing, and write the report `performance`, `kubernetes`, `defects` or `readers`
-    /// again from its CSV files
+    /// Measure nothing, and write the report `performance`, `kubernetes`, `defects`, `readers` or
+    /// `fleet` again from its CSV files
     #[arg(long, conflicts_with_all = ["part", "kubernetes_part", "defect"])]
     redraw: bool,
     /// Skip the pages and parts that have already been measured with this commit
@@ -105,8 +109,8 @@ pub(crate) struct Arguments {
     /// Directory into which `bench/peers/get` put the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
-    /// Program of the voters, for the reports `keys`, `defects` and `readers`. Default: `quorate`
-    /// beside this program
+    /// Program of the voters, for the reports `keys`, `defects`, `readers` and `fleet`. Default:
+    /// `quorate` beside this program
     #[arg(long, value_name = "PATH")]
     quorate: Option<String>,
     /// An older `quorate` program, with which the report `readers` compares
@@ -130,8 +134,8 @@ fn today() -> String {
 /// Writes a report, and prints the path of its page.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let topic = &*arguments.topic;
-    if arguments.quorate.is_some() && !matches!(topic, "keys" | "defects" | "readers") {
-        let error = "only the reports `keys`, `defects` and `readers` take --quorate. Leave it out";
+    if arguments.quorate.is_some() && !matches!(topic, "keys" | "defects" | "readers" | "fleet") {
+        let error = "only `keys`, `defects`, `readers` and `fleet` take --quorate. Leave it out";
         return Err(error.into());
     }
     if arguments.baseline.is_some() && !matches!(topic, "readers" | "all") {
@@ -176,6 +180,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         match report.page_name() {
             "defects" => !defects::has_data(&report),
             "readers" => !readers::has_data(&report),
+            "fleet" => !fleet::has_data(&report),
             _ => true,
         }
     } else {
@@ -201,10 +206,14 @@ fn write(report: Report<'_>) -> Outcome<()> {
         "keys" => keys::write(&report)?,
         "defects" => defects::write(&report)?,
         "readers" => readers::write(&report)?,
+        "fleet" => fleet::write(&report)?,
         _ => failover::write(&report)?,
     };
     fs::write(&path, text)?;
-    if matches!(report.page_name(), "failover" | "defects" | "readers") {
+    if matches!(
+        report.page_name(),
+        "failover" | "defects" | "readers" | "fleet"
+    ) {
         performance::update_front_page(&report)?;
     }
     println!("{}", path.display());

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 pub(crate) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
+const MOVE_LEADER_PATH: &str = "/etcdserverpb.Maintenance/MoveLeader";
 
 /// The size of the compression flag and the length that precede each gRPC message.
 pub(crate) const FRAME_HEADER_BYTES: usize = 5;
@@ -46,6 +47,12 @@ pub(crate) struct ResponseHeader {
     pub(crate) revision: i64,
 }
 
+#[derive(Message)]
+struct MoveLeaderRequest {
+    #[prost(uint64, tag = "1")]
+    target_id: u64,
+}
+
 /// The fields that the benchmark reads from a Put or Status response.
 #[derive(Message)]
 struct Response {
@@ -54,6 +61,9 @@ struct Response {
     /// The leader's member ID. Only Status responses set it.
     #[prost(uint64, tag = "4")]
     leader: u64,
+    /// The member's commit index. Only Status responses set it.
+    #[prost(uint64, tag = "5")]
+    raft_index: u64,
     /// The member's Raft term. Only Status responses set it.
     #[prost(uint64, tag = "6")]
     raft_term: u64,
@@ -134,8 +144,26 @@ pub(crate) async fn find_leader(endpoints: &[String]) -> Outcome<&str> {
 
 /// Returns the term of the member at `endpoint`, if that member is the leader.
 pub(crate) fn term_if_leader(endpoint: &str) -> Outcome<Option<u64>> {
-    let status = block_on(async { timeout(STATUS_TIMEOUT, status(endpoint)).await? })?;
+    let status = blocking_status(endpoint)?;
     Ok(status.is_from_leader().then_some(status.raft_term))
+}
+
+/// Returns the term and the commit index of the member at `endpoint`.
+pub(crate) fn term_and_index(endpoint: &str) -> Outcome<(u64, u64)> {
+    blocking_status(endpoint).map(|status| (status.raft_term, status.raft_index))
+}
+
+/// Transfers the leadership between the members at two endpoints.
+pub(crate) fn move_leader(leader: &str, successor: &str) -> Outcome<()> {
+    let header = blocking_status(successor)?.header;
+    let target_id = header.ok_or("the status has no header")?.member_id;
+    let request = MoveLeaderRequest { target_id };
+    let call = async { call_unary(&connect(leader).await?, MOVE_LEADER_PATH, &request).await };
+    block_on(async { timeout(ELECTION_TIMEOUT, call).await? })
+}
+
+fn blocking_status(endpoint: &str) -> Outcome<Response> {
+    block_on(async { timeout(STATUS_TIMEOUT, status(endpoint)).await? })
 }
 
 async fn status(endpoint: &str) -> Outcome<Response> {

@@ -37,6 +37,14 @@ pub(crate) mod grpc {
         Err(NO_PEERS_ERROR.into())
     }
 
+    pub(crate) fn term_and_index(_: &str) -> Outcome<(u64, u64)> {
+        Err(NO_PEERS_ERROR.into())
+    }
+
+    pub(crate) fn move_leader(_: &str, _: &str) -> Outcome<()> {
+        Err(NO_PEERS_ERROR.into())
+    }
+
     pub(crate) struct PutConnection;
 
     impl PutConnection {

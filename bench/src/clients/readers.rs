@@ -18,24 +18,16 @@ mod receipts;
 use super::not_built::etcd_watch as etcd;
 pub(crate) use receipts::{Commit, monotonic_ns};
 
+use super::child::{Child, read_line, wait_for_all, write_line};
 use crate::measure::tasks::block_on;
 use crate::measure::{Latencies, Outcome};
-use quorate_testbed::Process;
 use receipts::Receipts;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
-use std::io::{self, BufRead, BufReader, Write};
-use std::process::{ChildStdout, Command, Stdio};
+use std::io;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
-
-/// The time in which the readers must connect, and in which they must catch up after the run.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_PERIOD: Duration = Duration::from_millis(5);
 
 /// The start of all keys that the benchmark writes.
 pub(crate) const KEY_PREFIX: &str = "readers/";
@@ -93,52 +85,25 @@ pub(crate) struct Delivery {
 }
 
 /// The parent's handle to the process of the readers, which ends when the handle is dropped.
-pub(crate) struct ReaderProcess {
-    process: Process,
-    output: BufReader<ChildStdout>,
-}
+pub(crate) struct ReaderProcess(Child);
 
 impl ReaderProcess {
     /// Starts the readers, and waits until each has had a first response.
     pub(crate) fn start(spec: &Spec) -> Outcome<Self> {
-        // The child stays in the session of the nodes. With autogroups, Linux shares the CPUs
-        // equally between sessions, and a priority counts only within one.
-        let mut command = Command::new(std::env::current_exe()?);
-        command.arg("reader-process");
-        let mut process = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
-        let output = BufReader::new(process.stdout.take().expect("piped above"));
-        let mut readers = Self { process, output };
-        readers.call::<()>(spec)?;
-        Ok(readers)
+        Child::start("reader-process", spec).map(Self)
     }
 
     /// Gives the readers the highest nice value. With `SCHED_IDLE`, a busy node would keep them
     /// from fetching, and so hide what they cost.
     pub(crate) fn lower_priority(&self) -> Outcome<()> {
-        let process = rustix::process::Pid::from_child(&self.process);
+        let process = rustix::process::Pid::from_child(&self.0.process);
         Ok(rustix::process::setpriority_process(Some(process), 19)?)
     }
 
     /// Waits until the readers have caught up. Fails unless each has received exactly its commits.
     pub(crate) fn finish(mut self, written: &Written) -> Outcome<Delivery> {
-        self.call(written)
+        self.0.call(written)
     }
-
-    fn call<R: DeserializeOwned>(&mut self, request: &impl Serialize) -> Outcome<R> {
-        let input = self.process.stdin.as_ref().expect("stdin is piped");
-        let response = write_line(input, request).and_then(|()| read_line(&mut self.output));
-        Ok(response.map_err(|_| "the process of the readers has failed. Its error is above")?)
-    }
-}
-
-fn write_line(mut output: impl Write, value: &impl Serialize) -> io::Result<()> {
-    output.write_all((serde_json::to_string(value)? + "\n").as_bytes())
-}
-
-fn read_line<T: DeserializeOwned>(mut input: impl BufRead) -> io::Result<T> {
-    let mut line = String::new();
-    input.read_line(&mut line)?;
-    Ok(serde_json::from_str(&line)?)
 }
 
 /// Runs the child's side of a [`ReaderProcess`].
@@ -194,21 +159,4 @@ async fn supervise(
         delay_p99_us: delays.try_quantile_us(0.99),
     };
     Ok(write_line(io::stdout(), &delivery)?)
-}
-
-async fn wait_for_all(
-    readers: &[Rc<RefCell<Receipts>>],
-    what: &str,
-    is_done: impl Fn(usize, &Receipts) -> bool,
-) -> Outcome<()> {
-    let start = Instant::now();
-    for (number, receipts) in readers.iter().enumerate() {
-        while !is_done(number, &receipts.borrow()) {
-            if start.elapsed() > WAIT_TIMEOUT {
-                return Err(format!("reader {number} has not {what} in {WAIT_TIMEOUT:?}").into());
-            }
-            sleep(POLL_PERIOD).await;
-        }
-    }
-    Ok(())
 }

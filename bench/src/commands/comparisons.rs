@@ -1,7 +1,9 @@
 //! The commands that compare Quorate with other systems.
 
 pub(crate) mod compare;
+pub(crate) mod contenders;
 pub(crate) mod etcd_api;
+pub(crate) mod fleet;
 pub(crate) mod keys;
 pub(crate) mod kubernetes;
 pub(crate) mod libraries;

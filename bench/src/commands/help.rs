@@ -15,6 +15,7 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
             "volumes",
             "keys",
             "readers",
+            "fleet",
             "libraries",
             "etcd",
             "kubernetes",

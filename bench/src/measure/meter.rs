@@ -183,6 +183,37 @@ pub(crate) fn thread_cpu_times(process: u32) -> ThreadCpuTimes {
     entries.filter_map(|entry| read(entry.path())).collect()
 }
 
+/// A stopwatch for the CPU time of a process, which is more precise than [`cpu_seconds`].
+pub(crate) struct CpuTimer {
+    process: u32,
+    before: ThreadCpuTimes,
+    start: Instant,
+}
+
+/// The length of a period, and the CPU time that a process used in it.
+pub(crate) struct CpuUsage {
+    pub(crate) seconds: f64,
+    pub(crate) cpu_us: f64,
+}
+
+impl CpuTimer {
+    pub(crate) fn start(process: u32) -> Self {
+        Self {
+            process,
+            before: thread_cpu_times(process),
+            start: Instant::now(),
+        }
+    }
+
+    pub(crate) fn usage(&self) -> CpuUsage {
+        let seconds = self.start.elapsed().as_secs_f64();
+        let threads = thread_cpu_times(self.process).into_iter();
+        let used = threads.map(|(id, (_, us))| us - self.before.get(&id).map_or(0.0, |old| old.1));
+        let cpu_us = used.sum();
+        CpuUsage { seconds, cpu_us }
+    }
+}
+
 impl Usage {
     /// Applies `operation` to each pair of counters.
     pub(crate) fn combine(self, other: Self, operation: impl Fn(f64, f64) -> f64) -> Self {

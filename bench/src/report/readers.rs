@@ -1,11 +1,10 @@
 //! The report on the cost of many readers. The page is made from two CSV files alone, so `--redraw`
 //! writes it again without measuring.
 
-use super::Report;
-use super::origin::{Provenance, cargo_command, commit_of, describe_all, etcd_version};
+use super::origin::{Provenance, cargo_command, describe_all};
+use super::{Report, contenders};
 use crate::commands::comparisons::readers::figures::{self, Block};
 use crate::measure::{Outcome, table};
-use std::path::Path;
 
 /// The entry for this page in the front page's list of pages.
 pub(super) const LINK_ROW: &str = "| [readers.md](readers.md) | commit latency, the readers' \
@@ -16,7 +15,8 @@ const QUICK_FLAGS: &str = "--rounds 1 --seconds 0.3 --many 50";
 /// Runs the benchmark, unless the report is only redrawn, and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     if !report.arguments.redraw {
-        measure(report)?;
+        let baseline = report.arguments.baseline.as_deref();
+        contenders::measure::<Block>(report, QUICK_FLAGS, baseline, "blocks")?;
     }
     let blocks: Vec<Block> = table::read_rows(&report.file_path("blocks", "csv"))?;
     let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;
@@ -34,27 +34,4 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
 pub(super) fn has_data(report: &Report<'_>) -> bool {
     let report = report.with_topic("readers");
     report.file_path("blocks", "csv").exists()
-}
-
-fn measure(report: &Report<'_>) -> Outcome<()> {
-    let arguments = report.arguments;
-    let mut origin = Provenance::now(report, "readers")?;
-    let mut others = Vec::from_iter(etcd_version(&arguments.peers_dir));
-    let mut flags = vec![report.peers_flag()];
-    if let Some(program) = &arguments.quorate {
-        flags.push(format!("--quorate={program}"));
-        origin.commit = commit_of(Path::new(program));
-    }
-    if let Some(program) = &arguments.baseline {
-        flags.push(format!("--baseline={}", program.display()));
-        others.push(format!("{} as the baseline", commit_of(program)));
-    }
-    if cfg!(debug_assertions) {
-        others.push("a debug build of the clients".to_owned());
-    }
-    origin.others = others.join(", ");
-    let line = format!("readers {}", report.full_or_quick("", QUICK_FLAGS));
-    let blocks: Vec<Block> = report.run_json(&line, &flags)?;
-    table::write_rows(&report.file_path("blocks", "csv"), &blocks)?;
-    origin.save(report, &mut Vec::new())
 }

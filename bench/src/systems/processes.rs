@@ -48,7 +48,6 @@ impl Processes {
     }
 
     /// Kills a process, and starts it again.
-    #[cfg(feature = "peers")]
     pub(crate) fn restart(&mut self, index: usize) -> std::io::Result<()> {
         self.cluster.spawn(index as i32, &mut self.commands[index])
     }

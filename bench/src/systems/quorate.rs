@@ -321,6 +321,11 @@ impl Quorum {
         Ok(self.voters.leader()?.leader_epoch.0)
     }
 
+    /// Waits like [`Self::epoch`], and returns the leader's high watermark.
+    pub(crate) fn high_watermark(&self) -> Outcome<i64> {
+        Ok(self.voters.leader()?.high_watermark.0)
+    }
+
     /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
     pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
         let mut caught_up_since: Option<(i32, Instant)> = None;

@@ -32,6 +32,29 @@ pub(crate) fn bench(arguments: &[&str]) -> Value {
     serde_json::from_str(&capture_stdout(&mut command)).unwrap()
 }
 
+/// Stores the JSON `rows` of a command as the CSV file `data` of a report, and returns the page
+/// that `report --redraw` makes of them.
+pub(crate) fn redraw_page(topic: &str, data: &str, rows: &[Value]) -> String {
+    let out = tempfile::tempdir().unwrap();
+    std::fs::create_dir(out.path().join("data")).unwrap();
+    let path = out.path().join(format!("data/{topic}-{data}.csv"));
+    let mut file = csv::Writer::from_path(path).unwrap();
+    let columns = Vec::from_iter(rows[0].as_object().unwrap().keys());
+    file.write_record(&columns).unwrap();
+    for row in rows {
+        let cell = |column: &&String| match &row[*column] {
+            Value::Null => String::new(),
+            value => value.to_string().replace('"', ""),
+        };
+        file.write_record(columns.iter().map(cell)).unwrap();
+    }
+    file.flush().unwrap();
+    let mut command = Command::new(BENCH);
+    command.args(["report", topic, "--redraw", "--out"]);
+    run_ok(command.arg(out.path()));
+    std::fs::read_to_string(out.path().join(format!("{topic}.md"))).unwrap()
+}
+
 /// Builds a program in `dir` that runs its arguments without io_uring, and returns its path.
 pub(crate) fn build_without_uring(dir: &Path) -> PathBuf {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/long/without_uring.c");

@@ -6,6 +6,7 @@ mod defects;
 mod existing;
 mod failover;
 mod flame;
+mod fleet;
 mod floor;
 mod hosts;
 mod interruption;

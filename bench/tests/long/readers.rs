@@ -1,9 +1,8 @@
 //! Runs `readers` briefly. The command itself fails if a reader misses a record.
 
-use crate::common::{BENCH, bench, run_ok};
+use crate::common::{BENCH, bench, redraw_page};
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
 
 fn run_readers(flags: &[&str]) -> Vec<Value> {
     let short = ["readers", "--seconds=0.2", "--few=2", "--many=6"];
@@ -42,23 +41,7 @@ fn a_baseline_alternates_with_this_build_and_both_appear_on_the_page() {
     let systems = Vec::from_iter(blocks.iter().map(|block| &block["system"]));
     assert_eq!(systems, ["baseline", "quorate", "quorate", "baseline"]);
 
-    let out = tempfile::tempdir().unwrap();
-    std::fs::create_dir(out.path().join("data")).unwrap();
-    let mut file = csv::Writer::from_path(out.path().join("data/readers-blocks.csv")).unwrap();
-    let columns = Vec::from_iter(blocks[0].as_object().unwrap().keys());
-    file.write_record(&columns).unwrap();
-    for block in &blocks {
-        let cell = |column: &&String| match &block[*column] {
-            Value::Null => String::new(),
-            value => value.to_string().replace('"', ""),
-        };
-        file.write_record(columns.iter().map(cell)).unwrap();
-    }
-    file.flush().unwrap();
-    let mut command = Command::new(BENCH);
-    command.args(["report", "readers", "--redraw", "--out"]);
-    run_ok(command.arg(out.path()));
-    let page = std::fs::read_to_string(out.path().join("readers.md")).unwrap();
+    let page = redraw_page("readers", "blocks", &blocks);
     let ratio = page.lines().find(|line| line.contains("the baseline's"));
     assert!(
         ratio.unwrap().ends_with(") | 1.00 (1.00 to 1.00) |"),

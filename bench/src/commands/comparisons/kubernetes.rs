@@ -7,7 +7,7 @@
 //! in order.
 //!
 //! - `model` defines the request rates, and `objects` the keys.
-//! - `traffic` and `watches` simulate the API servers, which connect through `link`.
+//! - `traffic` and `watches` simulate the API servers, which connect through `etcd_link`.
 //! - `scenario` runs the phases, using `members` and `bulk`.
 //! - `check` matches watch events with writes, and `record` reduces the raw timings to `figures`.
 #![cfg_attr(not(feature = "peers"), allow(dead_code))]
@@ -18,8 +18,6 @@ mod bulk;
 mod check;
 mod cycles;
 pub(crate) mod figures;
-#[cfg(feature = "peers")]
-mod link;
 #[cfg(feature = "peers")]
 mod members;
 pub(crate) mod model;

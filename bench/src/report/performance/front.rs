@@ -12,7 +12,7 @@ use crate::measure::sweep::RunResult;
 use crate::measure::sweep::summary::{Load, Metric, Summary};
 use crate::measure::table::{self, markdown};
 use crate::report::origin::Provenance;
-use crate::report::{Report, defects, failover, readers};
+use crate::report::{Report, defects, failover, fleet, readers};
 use std::fs;
 
 /// The entry for the long run in the list of pages.
@@ -92,6 +92,11 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
         soak = if has_soak { SOAK_LINK_ROW } else { "" },
         readers = if readers::has_data(report) {
             readers::LINK_ROW
+        } else {
+            ""
+        },
+        fleet = if fleet::has_data(report) {
+            fleet::LINK_ROW
         } else {
             ""
         },

@@ -140,6 +140,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/benchmarks.md",
+        "A fleet of workers",
+        "needs quorate-bench: bench/tests/long/fleet.rs runs it",
+    ),
+    (
+        "docs/benchmarks.md",
         "A flamegraph of a running node",
         "needs perf",
     ),

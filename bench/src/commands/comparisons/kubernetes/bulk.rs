@@ -1,7 +1,7 @@
 //! The full list and the backup. Each runs on its own thread, so that it does not delay the load
 //! generator.
 
-use super::link::{Connection, Endpoints, prefix_range};
+use crate::clients::etcd_link::{Connection, Endpoints, prefix_range};
 use crate::measure::Outcome;
 use crate::measure::tasks::block_on;
 use quorate_etcd::api::messages::{Empty, RangeResponse, SnapshotResponse};

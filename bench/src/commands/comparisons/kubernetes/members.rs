@@ -1,7 +1,7 @@
 //! Starts, monitors, kills and replaces the members of a cluster that the benchmark runs itself.
 
 use super::arguments::{ClusterArguments, ETCD_SETTINGS, System};
-use super::link::{Endpoints, connect_with_status, member_id};
+use crate::clients::etcd_link::{Endpoints, connect_with_status, member_id};
 use crate::clients::grpc;
 use crate::measure::Outcome;
 use crate::measure::meter::{Meter, memory_bytes, parse_field, wait_until_idle};

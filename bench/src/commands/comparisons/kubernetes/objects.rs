@@ -1,7 +1,7 @@
 //! Creates, tracks and deletes the live objects of the modelled cluster.
 
-use super::link::{Connection, Endpoints, prefix_end};
 use super::model::{Kind, Workload};
+use crate::clients::etcd_link::{Connection, Endpoints, prefix_end};
 use crate::measure::Outcome;
 use bytes::Bytes;
 use quorate_etcd::api::error::{NOT_FOUND, Result};

@@ -4,13 +4,13 @@
 use super::arguments::Arguments;
 use super::cycles::{ByteCounts, SnapshotCycles};
 use super::figures::{P99_GOAL_MS, RunResult, format_figure};
-use super::link::{Connection, Endpoints, connect_with_status};
 use super::members::Members;
 use super::model::{KEY_BYTES, Kind, Workload};
 use super::objects::Objects;
 use super::record::{WARM_UP, p50_p99_max};
 use super::traffic::Traffic;
 use super::{bulk, timeline, watches};
+use crate::clients::etcd_link::{Connection, Endpoints, connect_with_status};
 use crate::measure::Outcome;
 use crate::measure::meter::cpu_seconds;
 use crate::measure::output::print_line;

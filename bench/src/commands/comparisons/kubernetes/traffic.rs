@@ -3,10 +3,10 @@
 
 use super::check::KeyChange;
 use super::figures::P99_GOAL_MS;
-use super::link::{Connection, Endpoints, prefix_range};
 use super::model::{CallType, Kind, POD_REMOVAL_TXNS, Workload};
 use super::objects::{EVENTS_PER_LEASE, LEASE_REUSE_S, Objects, Pod};
 use super::record::{CallTiming, RunHistory, WARM_UP};
+use crate::clients::etcd_link::{Connection, Endpoints, prefix_range};
 use quorate_etcd::api::error::{Error, Result, UNKNOWN};
 use quorate_etcd::api::messages::{
     Compare, DeleteRequest, Done, Op, PutRequest, RangeRequest, TxnRequest, TxnResponse, target,

@@ -1,10 +1,10 @@
 //! The watches of the API servers. Each has its own stream, and resumes after its last event.
 
 use super::check::{KeyChange, ReceivedEvents};
-use super::link::prefix_end;
 use super::model::Kind;
 use super::record::Watch;
 use super::traffic::Traffic;
+use crate::clients::etcd_link::prefix_end;
 use quorate_etcd::api::error::Result;
 use quorate_etcd::api::messages::{WatchCreate, WatchRequest, WatchResponse, event};
 use quorate_etcd::transfer::client::Client;

@@ -1,55 +1,26 @@
 //! Measures one block of the `readers` benchmark.
 
 use super::Arguments;
-use super::figures::{Block, Case, System};
-use crate::clients::grpc::{self, PutConnection};
+use super::figures::{Block, Case};
+use crate::clients::grpc::PutConnection;
 use crate::clients::key_calls;
 use crate::clients::readers::{
     Commit, KEY_PREFIX, ReaderProcess, Spec, Written, monotonic_ns, own_prefix,
 };
-use crate::measure::meter::{thread_cpu_times, wait_until_idle};
+use crate::commands::comparisons::contenders::{Nodes, System};
+use crate::measure::meter::{CpuTimer, CpuUsage, wait_until_idle};
 use crate::measure::tasks::{self, block_on, join_all};
 use crate::measure::{Latencies, Outcome, Plan};
-use crate::systems::Cluster;
-use crate::systems::processes::Processes;
-use crate::systems::quorate::Quorum;
 use bytes::Bytes;
 use quorate_client::{Client, Write};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::time::sleep;
 
 static VALUE: [u8; 100] = [b'v'; 100];
 
 /// The most commits in flight at a fixed rate. Later commits wait, and that wait counts.
 const IN_FLIGHT_MAX: usize = 256;
-
-pub(super) enum Nodes {
-    Quorate(Box<Quorum>),
-    Etcd(Box<Processes>),
-}
-
-impl Nodes {
-    fn cluster(&self) -> &dyn Cluster {
-        match self {
-            Self::Quorate(quorum) => &**quorum,
-            Self::Etcd(members) => &**members,
-        }
-    }
-
-    /// Returns the position of the leader among the servers and the processes of the cluster.
-    fn leader_index(&self) -> Outcome<usize> {
-        if let Self::Quorate(quorum) = self {
-            return Ok(quorum.leader()?.voter_index());
-        }
-        for (index, server) in self.cluster().servers().iter().enumerate() {
-            if grpc::term_if_leader(server)?.is_some() {
-                return Ok(index);
-            }
-        }
-        Err("etcd has no leader".into())
-    }
-}
 
 /// The one connection on which all commits are sent to the leader.
 enum Writer {
@@ -105,20 +76,9 @@ impl Writer {
     }
 }
 
-/// The time that some work took, and the CPU time of a process meanwhile.
-struct Usage {
-    seconds: f64,
-    cpu_us: f64,
-}
-
-async fn with_usage<T>(process: u32, work: impl Future<Output = T>) -> (T, Usage) {
-    let (before, start) = (thread_cpu_times(process), Instant::now());
-    let result = work.await;
-    let seconds = start.elapsed().as_secs_f64();
-    let threads = thread_cpu_times(process).into_iter();
-    let used = threads.map(|(id, (_, us))| us - before.get(&id).map_or(0.0, |(_, us)| *us));
-    let cpu_us = used.sum();
-    (result, Usage { seconds, cpu_us })
+async fn with_usage<T>(process: u32, work: impl Future<Output = T>) -> (T, CpuUsage) {
+    let timer = CpuTimer::start(process);
+    (work.await, timer.usage())
 }
 
 pub(super) fn measure(

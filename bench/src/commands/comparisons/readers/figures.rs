@@ -1,29 +1,11 @@
 //! The cases and the results of the `readers` benchmark, and their tables.
 
-use crate::measure::names;
+use crate::commands::comparisons::contenders::System;
 use crate::measure::output::format_us;
 use crate::measure::statistics::{Spread, format_number, median, median_and_range};
 use crate::measure::table;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum System {
-    Quorate,
-    Baseline,
-    Etcd,
-}
-
-impl System {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Quorate => names::QUORATE,
-            Self::Baseline => names::BASELINE,
-            Self::Etcd => names::ETCD,
-        }
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -1,4 +1,4 @@
-//! A client's connection, which retries its calls and moves to the next endpoint when it breaks.
+//! A connection to etcd, which retries its calls and moves to the next endpoint when it breaks.
 
 use bytes::Bytes;
 use quorate_etcd::api::error::{
@@ -27,13 +27,13 @@ const PERMISSION_DENIED: u8 = 7;
 const UNAUTHENTICATED: u8 = 16;
 
 #[derive(Clone)]
-pub(super) struct Endpoints {
-    pub(super) urls: Vec<String>,
-    pub(super) tls: Files,
+pub(crate) struct Endpoints {
+    pub(crate) urls: Vec<String>,
+    pub(crate) tls: Files,
 }
 
 /// Connects to `url` and requests the member's status, to verify that it responds.
-pub(super) async fn connect_with_status(
+pub(crate) async fn connect_with_status(
     url: &str,
     tls: &Files,
 ) -> Result<(Client, StatusResponse)> {
@@ -48,13 +48,13 @@ pub(super) async fn connect_with_status(
 }
 
 /// Returns the ID of the member that sent `status`.
-pub(super) fn member_id(status: &StatusResponse) -> u64 {
+pub(crate) fn member_id(status: &StatusResponse) -> u64 {
     status.header.as_ref().map_or(0, |header| header.member_id)
 }
 
 /// Returns the exclusive end of the key range for `prefix`. Incrementing the last byte cannot
 /// overflow, because UTF-8 never contains 255.
-pub(super) fn prefix_end(prefix: &str) -> Bytes {
+pub(crate) fn prefix_end(prefix: &str) -> Bytes {
     let mut end = prefix.as_bytes().to_vec();
     match end.last_mut() {
         Some(last) => *last += 1,
@@ -63,7 +63,7 @@ pub(super) fn prefix_end(prefix: &str) -> Bytes {
     end.into()
 }
 
-pub(super) fn prefix_range(prefix: &str) -> RangeRequest {
+pub(crate) fn prefix_range(prefix: &str) -> RangeRequest {
     RangeRequest {
         key: prefix.to_owned().into(),
         range_end: prefix_end(prefix),
@@ -73,7 +73,7 @@ pub(super) fn prefix_range(prefix: &str) -> RangeRequest {
 
 impl Endpoints {
     /// Returns the index of the leader's endpoint, if there is a leader.
-    pub(super) async fn find_leader(&self) -> Option<usize> {
+    pub(crate) async fn find_leader(&self) -> Option<usize> {
         for (index, url) in self.urls.iter().enumerate() {
             if let Ok((_, status)) = connect_with_status(url, &self.tls).await
                 && status.leader != 0
@@ -86,17 +86,17 @@ impl Endpoints {
     }
 }
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     endpoints: Endpoints,
     next_endpoint: Cell<usize>,
     client: Mutex<Option<Rc<Client>>>,
-    pub(super) attempt_timeout: Duration,
+    pub(crate) attempt_timeout: Duration,
     /// The number of failed attempts on this connection.
-    pub(super) error_count: Cell<u64>,
+    pub(crate) error_count: Cell<u64>,
 }
 
 impl Connection {
-    pub(super) fn new(endpoints: &Endpoints, first: usize) -> Self {
+    pub(crate) fn new(endpoints: &Endpoints, first: usize) -> Self {
         Self {
             endpoints: endpoints.clone(),
             next_endpoint: Cell::new(first),
@@ -106,7 +106,7 @@ impl Connection {
         }
     }
 
-    pub(super) async fn client(&self) -> Result<Rc<Client>> {
+    pub(crate) async fn client(&self) -> Result<Rc<Client>> {
         let mut current = self.client.lock().await;
         if let Some(client) = &*current {
             return Ok(Rc::clone(client));
@@ -119,7 +119,7 @@ impl Connection {
 
     /// Drops the connection after a failed call, unless `error` is a regular response from the
     /// server.
-    pub(super) async fn disconnect_if_broken(&self, client: &Rc<Client>, error: &Error) {
+    pub(crate) async fn disconnect_if_broken(&self, client: &Rc<Client>, error: &Error) {
         if !error.text.starts_with("etcdserver: ") {
             let mut current = self.client.lock().await;
             current.take_if(|current| Rc::ptr_eq(current, client));
@@ -136,7 +136,7 @@ impl Connection {
         response
     }
 
-    pub(super) async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
+    pub(crate) async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
         let start = Instant::now();
         let mut pause = Duration::from_millis(5);
         loop {
@@ -154,7 +154,7 @@ impl Connection {
     }
 
     /// Returns the number of keys under `prefix` and the store's current revision.
-    pub(super) async fn count_keys(&self, prefix: &str) -> Result<(i64, i64)> {
+    pub(crate) async fn count_keys(&self, prefix: &str) -> Result<(i64, i64)> {
         let request = RangeRequest {
             count_only: true,
             ..prefix_range(prefix)
