@@ -14,7 +14,17 @@ fn update_archive(members: &Members, flags: &str) -> String {
     let quorate = Path::new(PROGRAM).with_file_name("quorate");
     let port = members.port(100);
     let words = format!("archive update archive --bootstrap-controller 127.0.0.1:{port} {flags}");
-    output(&mut members.command(&quorate.to_string_lossy(), &words)).unwrap()
+    let done = members
+        .command(&quorate.to_string_lossy(), &words)
+        .output()
+        .unwrap();
+    // The users are part of the state, so no warning may say that the archive lacks them.
+    let errors = String::from_utf8_lossy(&done.stderr);
+    assert!(
+        done.status.success() && !errors.contains("users"),
+        "{errors}"
+    );
+    String::from_utf8(done.stdout).unwrap()
 }
 
 fn restore_in_place(members: &mut Members, snapshot: &str) {

@@ -38,7 +38,7 @@ fn every_documented_metric_exists() -> TestResult {
                 // The tests of `quorate-etcd` and of archives check their own metrics.
                 let is_offered = offered.contains(word)
                     || word.starts_with("quorate_etcd_")
-                    || word == "quorate_archive_time_seconds";
+                    || word.starts_with("quorate_archive_");
                 assert!(is_offered, "{name} names {word}");
             }
         }

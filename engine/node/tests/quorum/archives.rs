@@ -2,13 +2,16 @@
 //!
 //! `SEED` selects other writes, faults and moments. The timing of real nodes still varies.
 
+mod bucket_faults;
+mod bucket_harness;
 mod copies;
 mod files;
 mod model;
 mod undo;
+mod upkeep;
 mod users;
 
-use crate::common::{CommandResult, Started, TestResult, WAIT_TIMEOUT, quorate, run, scratch_dir};
+use crate::common::{CommandResult, QUORATE, Started, TestResult, WAIT_TIMEOUT, run, scratch_dir};
 use quorate_testbed::Voters;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -25,6 +28,8 @@ struct Archive {
     scratch: TempDir,
     dir: String,
     backup: String,
+    /// The variables that the commands need for a bucket.
+    environment: Vec<(&'static str, String)>,
 }
 
 impl Archive {
@@ -34,13 +39,14 @@ impl Archive {
         Self {
             dir: path("archive"),
             backup: path("backup"),
+            environment: Vec::new(),
             scratch,
         }
     }
 
     fn update(&self, voters: &Voters, flags: &[&str]) -> CommandResult {
         let mut command = voters.client(&["archive", "update", &self.dir]);
-        command.args(flags);
+        command.args(flags).envs(self.environment.clone());
         run(command, "", WAIT_TIMEOUT)
     }
 
@@ -49,11 +55,13 @@ impl Archive {
     }
 
     fn verify(&self) -> CommandResult {
-        quorate(
-            &["archive", "verify", &self.dir, "--json"],
-            "",
-            WAIT_TIMEOUT,
-        )
+        self.run(&["archive", "verify", &self.dir, "--json"])
+    }
+
+    fn run(&self, words: &[&str]) -> CommandResult {
+        let mut command = Command::new(QUORATE);
+        command.args(words).envs(self.environment.clone());
+        run(command, "", WAIT_TIMEOUT)
     }
 
     fn chains(&self) -> Vec<Value> {
@@ -64,7 +72,7 @@ impl Archive {
     fn restore(&self, flags: &[&str]) -> CommandResult {
         let _ = fs::remove_file(&self.backup);
         let words = [&["archive", "restore", &self.dir, &self.backup], flags].concat();
-        quorate(&words, "", WAIT_TIMEOUT)
+        self.run(&words)
     }
 
     /// Restores a moment, and returns the end offset and the keys of the backup.
@@ -268,6 +276,9 @@ fn pruning_keeps_the_last_chain_that_began_before_the_kept_period() -> TestResul
     for _ in 0..2 {
         archive.update_from(&nodes, &["--new-base", "--keep=1h"]);
     }
+    assert_eq!(numbers(), [1, 2, 3]);
+    let warned = nodes.run_client(&["archive", "update", &archive.dir, "--keep=1ms"]);
+    assert!(warned.stderr.contains("a month is 30d"), "{warned:?}");
     assert_eq!(numbers(), [1, 2, 3]);
     // Each chain is older than this period, so the third one is needed until the fourth is.
     let printed = archive.update_from(&nodes, &["--keep=1ms"]);

@@ -18,6 +18,7 @@ mod conversation;
 #[doc(hidden)]
 pub mod loop_device;
 mod machine;
+mod minio;
 mod model_disk;
 mod network;
 mod program;
@@ -36,6 +37,8 @@ pub use cluster::{
 };
 pub use conversation::Witness;
 pub use machine::{MachineLock, PortBlock, free_base_port, needs_file_system_override};
+#[doc(hidden)]
+pub use minio::Minio;
 #[doc(hidden)]
 pub use model_disk::{DiskIoCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};

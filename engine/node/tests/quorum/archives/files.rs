@@ -154,22 +154,3 @@ fn archive_of_release_0_7_0_restores_its_moments() -> TestResult {
     assert_eq!(values(&[]), ["key=third"]);
     Ok(())
 }
-
-#[test]
-fn only_a_successful_run_updates_the_metrics_file() -> TestResult {
-    let (nodes, archive) = (single_voter()?, Archive::new());
-    let path = archive.scratch.path().join("archive.prom");
-    let flag = format!("--metrics-file={}", path.display());
-    archive.update_from(&nodes, &[&flag]);
-    let sample = format!(
-        "quorate_archive_time_seconds{{archive=\"{}\"}} ",
-        archive.dir
-    );
-    assert!(fs::read_to_string(&path)?.contains(&sample));
-
-    fs::remove_file(&path)?;
-    let other_cluster = single_voter()?;
-    let refused = other_cluster.run_client(&["archive", "update", &archive.dir, &flag]);
-    assert!(!refused.status.success() && !path.exists(), "{refused:?}");
-    Ok(())
-}

@@ -7,7 +7,7 @@ use crate::quorum::restoring::{SMALL, log_start};
 use fastrand::Rng;
 use quorate_archive::{Catalog, format_time};
 use quorate_client::{Client, ClientOptions, Write};
-use quorate_testbed::Process;
+use quorate_testbed::{Minio, Process};
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -69,6 +69,15 @@ fn model_before(history: &[Written], end: i64) -> Keys {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_moments_equal_the_model_after_failovers_compaction_and_killed_runs() -> TestResult {
+    compare_with_model(None).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn random_moments_of_a_bucket_equal_the_model() -> TestResult {
+    compare_with_model(Some(&Minio::start()?)).await
+}
+
+async fn compare_with_model(minio: Option<&Minio>) -> TestResult {
     let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
     let mut voters = fault_voters(3).setting(SMALL).start()?;
     let options = ClientOptions {
@@ -78,15 +87,18 @@ async fn random_moments_equal_the_model_after_failovers_compaction_and_killed_ru
     let load = Arc::<Load>::default();
     let client = client_with(&voters, options).await?;
     let writer = tokio::spawn(Arc::clone(&load).run(client, rng.fork()));
-    let archive = Archive::new();
+    let archive = minio.map_or_else(Archive::new, |minio| Archive::in_bucket(minio, "model"));
     for round in 0..40 {
         if round == 15 {
             set_policy(&voters, &["cleanup.policy=compact"]).expect_success();
         }
         load.wait_for_writes();
         let mut command = voters.client(&["archive", "update", &archive.dir]);
+        command.envs(archive.environment.clone());
         let rival = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
-        pause(Duration::from_millis(rng.u64(..50)));
+        pause(Duration::from_millis(
+            rng.u64(..if minio.is_some() { 200 } else { 50 }),
+        ));
         let killed = (round % 8 == 7).then(|| voters.leader()).transpose()?;
         if let Some(leader) = &killed {
             voters.kill(leader.leader_id)?;
@@ -121,7 +133,9 @@ async fn random_moments_equal_the_model_after_failovers_compaction_and_killed_ru
     archive.update(&voters, &[]).expect_success();
     assert!(archive.chains().len() >= 3);
 
-    let catalog = Catalog::read(Path::new(&archive.dir), false)?;
+    // This process lacks the variables for the bucket, so it lists the runs in a copy.
+    let copy = minio.map(|minio| archive.download(minio)).transpose()?;
+    let catalog = Catalog::read(Path::new(&copy.as_ref().unwrap_or(&archive).dir), false)?;
     let runs = Vec::from_iter(catalog.chains.iter().flat_map(|chain| &chain.runs));
     for _ in 0..40 {
         let run = runs[rng.usize(..runs.len())];
