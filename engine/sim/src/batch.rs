@@ -1,7 +1,7 @@
 //! Runs a range of seeds in parallel and reports progress.
 
 use quorate_sim::{
-    Outcome, S, Scenario, Stats, WriteGroupHoldMode, WriteGroupHoldStats, run_with_group_hold_mode,
+    ExtraStats, Outcome, S, Scenario, Stats, WriteGroupHoldMode, run_with_group_hold_mode,
 };
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -31,11 +31,11 @@ impl SeedBatch {
         &self,
         made: impl Fn(u64) -> Scenario + Sync,
         mut report: impl FnMut(String),
-    ) -> (Stats, WriteGroupHoldStats, Vec<Outcome>) {
+    ) -> (Stats, ExtraStats, Vec<Outcome>) {
         let next = AtomicU64::new(0);
         let (outcomes, received) = mpsc::channel();
         let mut totals = Stats::default();
-        let mut all_holds = WriteGroupHoldStats::default();
+        let mut all_extras = ExtraStats::default();
         let mut failures = Vec::new();
         let began = Instant::now();
         let mut reported_at = Instant::now();
@@ -45,8 +45,8 @@ impl SeedBatch {
                 scope.spawn(|| self.run_worker(&next, &made, outcomes));
             }
             drop(outcomes);
-            for (outcome, holds) in received {
-                all_holds += holds;
+            for (outcome, extras) in received {
+                all_extras += extras;
                 totals += outcome.stats;
                 if let Some(violation) = &outcome.violation {
                     report(format!("seed {} failed: {violation}", outcome.seed));
@@ -63,14 +63,14 @@ impl SeedBatch {
         });
         report(self.format_progress_line(&totals, failures.len(), began.elapsed()));
         failures.sort_by_key(|outcome| outcome.seed);
-        (totals, all_holds, failures)
+        (totals, all_extras, failures)
     }
 
     fn run_worker(
         &self,
         next: &AtomicU64,
         made: &impl Fn(u64) -> Scenario,
-        outcomes: mpsc::Sender<(Outcome, WriteGroupHoldStats)>,
+        outcomes: mpsc::Sender<(Outcome, ExtraStats)>,
     ) {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);

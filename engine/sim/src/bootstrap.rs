@@ -2,8 +2,9 @@
 //!
 //! The scenarios are a second quorum that lists a voter of the first by mistake (`names`), host
 //! names that lead to old addresses for a while (`stale_names`), a voter that rejoins with an empty
-//! disk (`joiners`), a backup that is restored twice (`restores`), cloned disks that run beside
-//! their originals (`clones`), and a rollback of all disks to different moments (`rollbacks`).
+//! disk (`joiners`), a backup that is restored twice (`restores`), a backup with keys that expire
+//! (`restored_ttls`), cloned disks that run beside their originals (`clones`), and a rollback of
+//! all disks to different moments (`rollbacks`).
 //!
 //! These scenarios involve several quorums or log histories, so the main checkers, which assume a
 //! single log, do not apply. Each scenario runs on its own [`BootstrapSim`](site::BootstrapSim), a
@@ -18,6 +19,7 @@
 mod clones;
 mod joiners;
 mod names;
+mod restored_ttls;
 mod restores;
 mod rollbacks;
 pub mod sequences;
@@ -52,6 +54,7 @@ pub(crate) fn run(
         clones::run(&plain, rng, trace)?;
         rollbacks::run(&plain, rng, trace)?;
         stale_names::run(&plain, rng, trace)?;
+        restored_ttls::run(&plain, rng, trace)?;
     }
     Ok(())
 }

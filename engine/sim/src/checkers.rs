@@ -16,6 +16,7 @@ mod committed;
 mod content;
 mod durable;
 mod entry;
+pub(crate) mod expiry;
 mod history;
 mod kept;
 mod keys;

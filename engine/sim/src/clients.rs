@@ -1,5 +1,5 @@
 //! The simulated clients. This file drives the plain producers, and the submodules add idempotent
-//! producers, consumers, key reads, administrative requests and state machine calls.
+//! producers, consumers, key reads, workers, administrative requests and state machine calls.
 //!
 //! A client sends to the node that it believes to be the leader, and tries another node after a
 //! rejection or a timeout. A periodic sweep detects the timeouts. Requests and responses are
@@ -13,6 +13,7 @@ pub(crate) mod acl_changes;
 pub(crate) mod administrator;
 pub(crate) mod calls;
 pub(crate) mod change;
+pub(crate) mod fleet;
 pub(crate) mod idempotent;
 pub(crate) mod key_clients;
 pub(crate) mod key_steps;
@@ -25,6 +26,7 @@ pub(crate) mod program;
 pub(crate) mod readers;
 pub(crate) mod slow_reader;
 pub(crate) mod two_versions;
+pub(crate) mod worker_steps;
 pub(crate) mod workload;
 
 use crate::checkers::OpId;

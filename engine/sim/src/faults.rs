@@ -70,7 +70,7 @@ impl World {
         let meets_hold = leader.is_some_and(|leader| self.is_holding_write_group(leader));
         if self.inject_fault(planned.fault, any, leader.unwrap_or(any), rng) {
             self.stats.faults += 1;
-            self.group_hold_stats.faults_during_hold += u64::from(meets_hold);
+            self.extra_stats.faults_during_hold += u64::from(meets_hold);
         } else if self.now < planned.at + 2 * POSTPONABLE_FAULT_INTERVAL {
             let text = format_args!("fault {} has to wait", planned.number);
             self.trace.print_line(self.now, EventSource::World, text);
@@ -224,6 +224,8 @@ impl World {
         }
         if is_ahead {
             self.consumer_group_member.on_clock_jump(ms);
+            let size = ms.unsigned_abs() * MS;
+            self.checkers.expiries.on_clock_jump(self.now, size);
         }
         self.nodes[node]
             .clocks

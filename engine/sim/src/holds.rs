@@ -1,5 +1,5 @@
-//! The mode of a run, and the counters for the group hold, in which a leader waits for more
-//! appends.
+//! The mode of a run, and its counters for expiry and for the group hold, in which a leader waits
+//! for more appends.
 //!
 //! They are separate from `Scenario`, `Mutant` and `Stats`, because a new field or variant would
 //! break the users of those released types.
@@ -32,6 +32,8 @@ pub struct RunMode {
     pub has_flapping_leaders: bool,
     /// The mutant `ReplicaServesUncommitted`: followers and observers serve their whole log.
     pub replicas_serve_uncommitted: bool,
+    /// The mutant `DeposedLeaderRenews`: a leader acknowledges renewals without a confirmation.
+    pub renews_unconfirmed: bool,
 }
 
 impl From<WriteGroupHoldMode> for RunMode {
@@ -42,36 +44,65 @@ impl From<WriteGroupHoldMode> for RunMode {
             has_impatient_candidates: false,
             has_flapping_leaders: false,
             replicas_serve_uncommitted: false,
+            renews_unconfirmed: false,
         }
     }
 }
 
-/// The counters of the group hold in one run, or their sum over several runs.
+/// The counters of one run that `Stats` lacks, or their sum over several runs.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
-pub struct WriteGroupHoldStats {
+pub struct ExtraStats {
     /// Holds that began.
     pub holds_started: u64,
     /// Holds that lasted until their deadline.
     pub holds_timed_out: u64,
     /// Faults that fired while the leader held a group.
     pub faults_during_hold: u64,
+    /// Keys that a leader has deleted after their TTL.
+    pub expired_keys: u64,
+    /// Keys whose renewal was acknowledged.
+    pub renewals: u64,
+    /// Acknowledged renewals of values that an earlier leader had written.
+    pub renewals_under_later_leader: u64,
+    /// Keys whose renewal was refused.
+    pub refused_renewals: u64,
+    /// Keys that a worker has taken over because of their age.
+    pub takeovers: u64,
+    /// Values that already had a TTL header when expiry was turned on.
+    pub headers_before_switch: u64,
 }
 
-impl AddAssign for WriteGroupHoldStats {
+impl AddAssign for ExtraStats {
     fn add_assign(&mut self, other: Self) {
         self.holds_started += other.holds_started;
         self.holds_timed_out += other.holds_timed_out;
         self.faults_during_hold += other.faults_during_hold;
+        self.expired_keys += other.expired_keys;
+        self.renewals += other.renewals;
+        self.renewals_under_later_leader += other.renewals_under_later_leader;
+        self.refused_renewals += other.refused_renewals;
+        self.takeovers += other.takeovers;
+        self.headers_before_switch += other.headers_before_switch;
     }
 }
 
-impl fmt::Display for WriteGroupHoldStats {
+impl fmt::Display for ExtraStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} held groups, {} expired holds, {} faults during a hold",
-            self.holds_started, self.holds_timed_out, self.faults_during_hold
+            "{} held groups, {} expired holds, {} faults during a hold, {} expired keys, \
+             {} renewals, {} renewals under a later leader, {} refused renewals, \
+             {} takeovers by age, {} TTL headers before the switch",
+            self.holds_started,
+            self.holds_timed_out,
+            self.faults_during_hold,
+            self.expired_keys,
+            self.renewals,
+            self.renewals_under_later_leader,
+            self.refused_renewals,
+            self.takeovers,
+            self.headers_before_switch
         )
     }
 }

@@ -40,7 +40,7 @@ pub use bootstrap::sequences;
 pub use clients::workload::{Batches, Produced};
 pub use faults::plan::{Fault, Planned, plan_of};
 #[doc(hidden)]
-pub use holds::{RunMode, WriteGroupHoldMode, WriteGroupHoldStats};
+pub use holds::{ExtraStats, RunMode, WriteGroupHoldMode};
 pub use mutant::Mutant;
 pub use rng::Rng;
 pub use run::{Outcome, run, simulate};

@@ -194,9 +194,9 @@ fn run_with_real_processes(arguments: &real::Arguments) -> ExitCode {
 
 fn run_one_seed(scenario: Scenario, mode: RunMode, tell: bool) -> ExitCode {
     let seed = scenario.seed;
-    let (outcome, holds) = run_with_group_hold_mode(scenario, mode, tell);
+    let (outcome, extras) = run_with_group_hold_mode(scenario, mode, tell);
     let Some(violation) = &outcome.violation else {
-        println!("no failure in {}, {holds}", outcome.stats);
+        println!("no failure in {}, {extras}", outcome.stats);
         return ExitCode::SUCCESS;
     };
     println!("seed {seed} failed: {violation}");
@@ -205,9 +205,9 @@ fn run_one_seed(scenario: Scenario, mode: RunMode, tell: bool) -> ExitCode {
 
 fn run_seed_batch(batch: &SeedBatch, cut: &Cut, made: impl Fn(u64) -> Scenario + Sync) -> ExitCode {
     let cut_down = |seed| made(seed).cut_to(cut);
-    let (totals, holds, failures) = batch.run(cut_down, |line| println!("{line}"));
+    let (totals, extras, failures) = batch.run(cut_down, |line| println!("{line}"));
     if failures.is_empty() {
-        println!("no failure in {totals}, {holds}");
+        println!("no failure in {totals}, {extras}");
     }
     for outcome in &failures {
         print_failure_report(outcome, cut, &made(outcome.seed));

@@ -58,6 +58,14 @@ pub fn find_mutants_by_name(part: &str) -> Vec<InjectableBug> {
             ..WriteGroupHoldMode::On.into()
         },
     });
+    bugs.push(InjectableBug {
+        name: "DeposedLeaderRenews".to_owned(),
+        mutant: None,
+        mode: RunMode {
+            renews_unconfirmed: true,
+            ..WriteGroupHoldMode::On.into()
+        },
+    });
     bugs.retain(|bug| bug.name.contains(part));
     bugs
 }

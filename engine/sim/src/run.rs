@@ -4,7 +4,7 @@ use crate::checkers::Violation;
 use crate::clients::program::SimulatedApplication;
 use crate::clients::two_versions::MixedVersionStateMachine;
 use crate::faults::settling::settling_scenario;
-use crate::holds::{RunMode, WriteGroupHoldMode, WriteGroupHoldStats};
+use crate::holds::{ExtraStats, RunMode, WriteGroupHoldMode};
 use crate::machines::{LatestOffsetStateMachine, random_proposal};
 use crate::scenario::Scenario;
 use crate::stats::Stats;
@@ -47,18 +47,18 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     run_with_group_hold_mode(scenario, holding, tell).0
 }
 
-/// Works like [`run`] in the given mode, and also returns the group hold's counters.
+/// Works like [`run`] in the given mode, and also returns the other counters.
 #[doc(hidden)]
 #[must_use]
 pub fn run_with_group_hold_mode(
     scenario: Scenario,
     mode: impl Into<RunMode>,
     tell: bool,
-) -> (Outcome, WriteGroupHoldStats) {
+) -> (Outcome, ExtraStats) {
     let mode = mode.into();
-    let (mut outcome, mut holds) = run_once(scenario.clone(), mode, None, tell);
+    let (mut outcome, mut extras) = run_once(scenario.clone(), mode, None, tell);
     if outcome.violation.is_some() || scenario.mutant.is_some() || scenario.faults.is_empty() {
-        return (outcome, holds);
+        return (outcome, extras);
     }
     let subject: Box<dyn StateMachineUnderTest> = match scenario.seed % 3 {
         0 => Box::new(StateMachineHarness::new(
@@ -69,18 +69,18 @@ pub fn run_with_group_hold_mode(
     };
     // A scenario that was cut short serves to find or to shrink another violation.
     let checks_settling = scenario.seed.is_multiple_of(4) && scenario.ends_at > 0;
-    let (second, more_holds) = run_with_state_machine(scenario, mode, subject, tell);
+    let (second, more_extras) = run_with_state_machine(scenario, mode, subject, tell);
     outcome.stats += Stats {
         seeds: 0,
         ..second.stats
     };
     outcome.violation = second.violation;
     outcome.trace_hash ^= second.trace_hash;
-    holds += more_holds;
+    extras += more_extras;
     if checks_settling && outcome.violation.is_none() {
         outcome.violation = run_with_lasting_defects(outcome.seed, mode, tell).violation;
     }
-    (outcome, holds)
+    (outcome, extras)
 }
 
 /// Runs a quorum whose links or processes stay slow, and checks that its leadership settles.
@@ -133,7 +133,7 @@ fn run_with_state_machine(
     mode: RunMode,
     subject: Box<dyn StateMachineUnderTest>,
     tell: bool,
-) -> (Outcome, WriteGroupHoldStats) {
+) -> (Outcome, ExtraStats) {
     // An embedded leader moves the voter set into the log automatically, which a voter that lists
     // only itself could not follow.
     run_once(
@@ -153,14 +153,14 @@ fn run_once(
     mode: RunMode,
     program: Option<SimulatedApplication>,
     tell: bool,
-) -> (Outcome, WriteGroupHoldStats) {
+) -> (Outcome, ExtraStats) {
     run_world(World::new(scenario, mode, program, tell), World::run)
 }
 
 fn run_world(
     mut world: World,
     run: fn(&mut World) -> Result<(), Violation>,
-) -> (Outcome, WriteGroupHoldStats) {
+) -> (Outcome, ExtraStats) {
     let seed = world.scenario.seed;
     let result = catch_unwind(AssertUnwindSafe(|| run(&mut world)));
     let violation = match result {
@@ -178,5 +178,12 @@ fn run_world(
         stats: world.stats,
         trace_hash: world.trace.hash(),
     };
-    (outcome, world.group_hold_stats)
+    let expiries = &world.checkers.expiries;
+    let extra_stats = ExtraStats {
+        expired_keys: expiries.expired_count,
+        takeovers: expiries.takeover_count,
+        headers_before_switch: expiries.earlier_header_count,
+        ..world.extra_stats
+    };
+    (outcome, extra_stats)
 }

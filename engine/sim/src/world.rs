@@ -42,19 +42,21 @@ pub(crate) mod voluntary_transfers;
 pub(crate) mod voter_sets;
 
 use crate::bootstrap;
+use crate::checkers::expiry::Expiries;
 use crate::checkers::{
     Acknowledged, Committed, Contents, DurableLog, History, Kept, Keys, Leaders, Leaderships, OpId,
     Reads, States, Violation, Votes,
 };
 use crate::clients::administrator::Permissions;
 use crate::clients::change::OperatorChange;
+use crate::clients::fleet::Fleet;
 use crate::clients::key_clients::KeyClients;
 use crate::clients::program::SimulatedApplication;
 use crate::clients::workload::{
     Batches, IdempotentProducer, NonIdempotentProducer, Reader, SlowReaderScan,
 };
 use crate::faults::plan::{Phase, Planned};
-use crate::holds::{RunMode, WriteGroupHoldStats};
+use crate::holds::{ExtraStats, RunMode};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
@@ -108,6 +110,8 @@ pub(crate) enum Event {
     Apply(usize, u64),
     /// A reader's fetch timer fires.
     Reader(usize),
+    /// A worker's timer fires.
+    Worker(usize),
     /// The periodic check for timed-out client requests runs.
     Sweep,
     /// The stray process with this incarnation number is stopped.
@@ -167,6 +171,7 @@ pub(crate) struct Checkers {
     pub(crate) stale_reads: Reads,
     pub(crate) retention_checker: Kept,
     pub(crate) conditional_writes: Keys,
+    pub(crate) expiries: Expiries,
     /// The durability model of each node's log, by node index.
     pub(crate) durability_by_node: Vec<DurableLog>,
     /// The logs of lost and replaced disks. A voter's acknowledgements count until it is removed,
@@ -198,6 +203,7 @@ pub(crate) struct World {
     /// The counter from which requests get unique numbers.
     pub(crate) last_request_id: u64,
     pub(crate) key_clients: KeyClients,
+    pub(crate) fleet: Fleet,
     pub(crate) permissions: Permissions,
     pub(crate) consumer_group_member: crate::clients::member::GroupMember,
     /// The newest batch that a client knows to be committed.
@@ -228,7 +234,7 @@ pub(crate) struct World {
     pub(crate) mode: RunMode,
     /// The key index files that nodes have had at their earlier starts.
     pub(crate) saved_key_indexes: Vec<Vec<u8>>,
-    pub(crate) group_hold_stats: WriteGroupHoldStats,
+    pub(crate) extra_stats: ExtraStats,
     pub(crate) trace: Trace,
 }
 
@@ -274,6 +280,7 @@ impl World {
             stale_reads: Reads::default(),
             retention_checker: Kept::default(),
             conditional_writes: Keys::default(),
+            expiries: Expiries::new(scenario.clock_drift_max),
             lost_disk_logs: BTreeMap::new(),
             durability_by_node: (0..=scenario.nodes())
                 .map(|index| DurableLog::new(node_index_to_id(index)))
@@ -294,6 +301,7 @@ impl World {
             last_request_id: 0,
             consumer_group_member: Default::default(),
             key_clients: KeyClients::default(),
+            fleet: Fleet::new(scenario.seed),
             permissions: Permissions::default(),
             slow_reader_scan: None,
             newest_acknowledged_batch: None,
@@ -316,7 +324,7 @@ impl World {
             },
             mode,
             saved_key_indexes: Vec::new(),
-            group_hold_stats: WriteGroupHoldStats::default(),
+            extra_stats: ExtraStats::default(),
             trace: Trace::new(tell),
             scenario,
             rng,
@@ -363,6 +371,7 @@ impl World {
         {
             return bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace);
         }
+        self.start_workers();
         let events_max = EVENTS_MAX + self.scenario.ends_at / S * EVENTS_PER_S_MAX;
         while self.phase != Phase::Over && self.step()? {
             self.stats.events += 1;
@@ -457,6 +466,7 @@ impl World {
             Event::Start(node) => return self.start_node(node),
             Event::Client(client) => self.on_client_timer(client),
             Event::Reader(reader) => self.on_reader_timer(reader),
+            Event::Worker(worker) => self.on_worker_timer(worker),
             Event::Sweep => self.run_periodic_client_tasks(),
             Event::Call => return self.issue_application_calls(),
             Event::Apply(node, incarnation) => return self.run_state_machine(node, incarnation),

@@ -135,6 +135,9 @@ impl Renewals {
             Ok(request.linger_ms)
         });
         let linger_ms = match renewed {
+            Ok(_) if cx.replica.renews_without_confirmation() => {
+                return cx.responses.push(renewal.into_answer(None));
+            }
             // A sole voter's round costs nothing.
             Ok(_) if cx.replica.raft().voters().len() == 1 => 0,
             Ok(linger_ms) => linger_ms.min(RENEWAL_LINGER_MS_MAX),

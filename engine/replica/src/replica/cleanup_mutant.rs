@@ -1,9 +1,9 @@
-//! Deliberate bugs in `cleanup.rs`, `index_cache.rs` and `visible_end.rs`, used to show that the
-//! simulator detects them.
+//! Deliberate bugs in `cleanup.rs`, `index_cache.rs`, `visible_end.rs` and `renewals.rs`, used to
+//! show that the simulator detects them.
 //!
 //! They take effect only with the `mutants` feature, which only the simulator enables.
 
-/// A deliberate bug in retention, compaction or reads, for mutation testing.
+/// A deliberate bug in retention, compaction, reads or renewals, for mutation testing.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,6 +20,8 @@ pub enum InjectedCleanupBug {
     StaleKeyIndexTrusted,
     /// A follower or an observer lets consumers read up to its log end.
     ReplicaServesUncommitted,
+    /// A leader acknowledges renewals without confirming that it still leads.
+    DeposedLeaderRenews,
 }
 
 #[cfg(feature = "mutants")]

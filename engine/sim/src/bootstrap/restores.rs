@@ -11,7 +11,7 @@ use crate::world::queue::{MS, S};
 use crate::world::setup::{
     NodeConfig, build_voters_record, empty_disk, initial_voters, log_dir, voter_ids,
 };
-use quorate_format::{BatchHeader, LoggedVoters, stamp};
+use quorate_format::{BatchHeader, ConditionSettings, LoggedVoters, stamp};
 use quorate_raft::{
     Epoch, Offset, OffsetAndEpoch, RestoreGapState, Role, ms_until_clock_passes_epoch,
 };
@@ -26,21 +26,11 @@ const BACKUP_PATH: &str = "/backups/first";
 /// Runs the scenario and returns the number of restores. The second restore must not reuse offsets
 /// of the first, and must start in a later epoch.
 pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Result<u64, Violation> {
-    let commands = [
-        FirstCommand::FixedVoters,
-        FirstCommand::InitialControllers,
-        FirstCommand::Start,
-    ];
-    let first_command = rng.pick(&commands);
-    let scenario = Scenario {
-        voters: rng.pick(&[1, 2, 3, 3, 5]),
-        is_embedded: first_command == FirstCommand::FixedVoters && rng.chance(500),
-        first_command,
-        ..scenario.clone()
-    };
+    let scenario = random_restore_scenario(scenario, rng);
     let backup = random_backup_file(rng);
     let mut site = BootstrapSim::new(scenario, rng, trace);
     let first = restore_quorum(&mut site, 0, &backup, rng)?;
+    (0..site.hosts.len()).for_each(|host| site.power_off_host(host));
     // Wait out the clock skew, which has the same effect as a clock that is set back.
     site.run_for(if site.has_clock_skew { 2 * S } else { 0 })?;
     let second = restore_quorum(&mut site, 1, &backup, rng)?;
@@ -54,6 +44,21 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
     Ok(2)
 }
 
+pub(super) fn random_restore_scenario(scenario: &Scenario, rng: &mut Rng) -> Scenario {
+    let commands = [
+        FirstCommand::FixedVoters,
+        FirstCommand::InitialControllers,
+        FirstCommand::Start,
+    ];
+    let first_command = rng.pick(&commands);
+    Scenario {
+        voters: rng.pick(&[1, 2, 3, 3, 5]),
+        is_embedded: first_command == FirstCommand::FixedVoters && rng.chance(500),
+        first_command,
+        ..scenario.clone()
+    }
+}
+
 fn disk_for_backup() -> SimDisk {
     let disk = empty_disk();
     let made = disk.create_dir_all(Path::new("/backups"));
@@ -63,17 +68,27 @@ fn disk_for_backup() -> SimDisk {
 
 /// Returns the contents of a backup file with up to four batches.
 fn random_backup_file(rng: &mut Rng) -> Vec<u8> {
+    let mut batches = Batches::new(rng.fork());
+    backup_file(
+        None,
+        (0..rng.below(5)).map(|_| batches.next(0, 0).batch.to_vec()),
+    )
+}
+
+pub(super) fn backup_file(
+    settings: Option<ConditionSettings>,
+    batches: impl IntoIterator<Item = Vec<u8>>,
+) -> Vec<u8> {
     let disk = disk_for_backup();
     let path = Path::new(BACKUP_PATH);
-    let state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
+    let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
+    state.condition_settings = settings;
     let voters = LoggedVoters::default();
     let mut end = Offset(0);
     let begun =
         Backup::begin_with_state(&disk, path, end, "simulated", voters, (state, None), 0, 0);
     let mut backup = begun.expect("a new disk works");
-    let mut batches = Batches::new(rng.fork());
-    for _ in 0..rng.below(5) {
-        let mut batch = batches.next(0, 0).batch.to_vec();
+    for mut batch in batches {
         stamp(&mut batch, end, Epoch(3));
         end = BatchHeader::parse(&batch).expect("a batch").end_offset();
         backup.add(&batch).expect("a new disk works");
@@ -104,7 +119,7 @@ fn restored_disk(scenario: &Scenario, backup: &[u8]) -> SimDisk {
 
 /// Restores a quorum from `backup` and runs it until all voters have committed. Returns the start
 /// offset and epoch of its log.
-fn restore_quorum(
+pub(super) fn restore_quorum(
     site: &mut BootstrapSim<'_>,
     quorum: usize,
     backup: &[u8],
@@ -154,7 +169,6 @@ fn restore_quorum(
         Err(stuck)
     })?;
     check_restored_log_start(site, &hosts, &mut start)?;
-    hosts.iter().for_each(|host| site.power_off_host(*host));
     Ok(start.expect("a quorum that has committed"))
 }
 

@@ -7,6 +7,7 @@
 use super::{DeterministicHashMap, LogCopy, Violation};
 use crate::checkers::OpId;
 use quorate_raft::Offset;
+use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BatchOutcome {
@@ -23,6 +24,8 @@ pub struct Acknowledged {
     outcomes_by_content_hash: DeterministicHashMap<u64, (OpId, BatchOutcome)>,
     /// The producer of each idempotent batch, by content hash.
     idempotent_producer_by_batch: DeterministicHashMap<u64, usize>,
+    /// The content hashes of the tombstones of expired keys, which `expiry.rs` checks.
+    expiry_contents: BTreeSet<u64>,
 }
 
 impl Acknowledged {
@@ -42,6 +45,16 @@ impl Acknowledged {
     pub fn on_sent_in_order(&mut self, op: OpId, content: u64, producer: usize) {
         self.on_sent(op, content);
         self.idempotent_producer_by_batch.insert(content, producer);
+    }
+
+    /// Returns whether a client has sent the batch with the content hash `content`.
+    pub(crate) fn is_sent(&self, content: u64) -> bool {
+        self.outcomes_by_content_hash.contains_key(&content)
+    }
+
+    /// Records that a leader has made a batch of tombstones.
+    pub(crate) fn on_expiry(&mut self, content: u64) {
+        self.expiry_contents.insert(content);
     }
 
     /// Records that a batch was rejected. Has no effect for idempotent producers, because they
@@ -109,6 +122,7 @@ impl Acknowledged {
                         });
                     }
                 }
+                None if self.expiry_contents.contains(&batch.content) => {}
                 _ => return Err(Violation::NotFromClients { batch }),
             }
         }

@@ -32,11 +32,16 @@ pub(crate) enum OperatorChange {
     Conditions {
         compacts: bool,
     },
+    /// Lets keys expire.
+    Expiry,
 }
 
 impl OperatorChange {
     pub(crate) fn changes_voters(&self) -> bool {
-        !matches!(self, Self::Policy(_) | Self::Conditions { .. })
+        !matches!(
+            self,
+            Self::Policy(_) | Self::Conditions { .. } | Self::Expiry
+        )
     }
 
     pub(crate) fn to_request(&self) -> (ApiKey, ApiRequest) {
@@ -78,6 +83,7 @@ impl OperatorChange {
                     (policy.cleanup == Cleanup::Delete).then(|| ("conditions", "off".to_owned()));
                 alter_configs_request(policy.settings().into_iter().chain(off))
             }
+            Self::Expiry => alter_configs_request([("expiry", "on".to_owned())].into_iter()),
             Self::Conditions { compacts } => {
                 let policy = compacts.then(|| ("cleanup.policy", "compact".to_owned()));
                 alter_configs_request([("conditions", "on".to_owned())].into_iter().chain(policy))

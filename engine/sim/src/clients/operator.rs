@@ -68,10 +68,8 @@ impl World {
             .print_line(self.now, node, format_args!("{change:?}: {outcome}"));
         *match (refusal, change) {
             (Some(_), _) => &mut self.stats.refused_changes,
-            (None, OperatorChange::Policy(_) | OperatorChange::Conditions { .. }) => {
-                &mut self.stats.policy_changes
-            }
-            (None, _) => &mut self.stats.voter_changes,
+            (None, change) if change.changes_voters() => &mut self.stats.voter_changes,
+            (None, _) => &mut self.stats.policy_changes,
         } += 1;
     }
 }

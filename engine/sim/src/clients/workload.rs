@@ -257,6 +257,13 @@ impl Batches {
         Self::finish_batch(client, op, builder)
     }
 
+    /// Makes the next batch from records that the caller has made unique.
+    pub(crate) fn next_from(&mut self, client: usize, builder: BatchBuilder) -> Produced {
+        let op = self.next_batch_id();
+        self.generated_count += 1;
+        Self::finish_batch(client, op, builder)
+    }
+
     fn fill_with_random_records(
         &mut self,
         client: usize,

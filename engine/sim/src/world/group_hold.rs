@@ -55,13 +55,13 @@ impl World {
             (None, Some(_)) => {
                 self.trace
                     .record_event(self.now, node, "holds its group", 0, 0);
-                self.group_hold_stats.holds_started += 1;
+                self.extra_stats.holds_started += 1;
                 self.maybe_inject_fault_during_hold();
             }
             (Some(deadline), None) => {
                 self.trace
                     .record_event(self.now, node, "ends its hold", 0, 0);
-                self.group_hold_stats.holds_timed_out +=
+                self.extra_stats.holds_timed_out +=
                     u64::from(self.nodes[node].instant_to_sim_time(deadline) <= self.now);
             }
             _ => {}
@@ -70,7 +70,7 @@ impl World {
 
     fn maybe_inject_fault_during_hold(&mut self) {
         if self.phase != Phase::Faults
-            || self.group_hold_stats.faults_during_hold >= FAULTS_DURING_HOLDS_MAX
+            || self.extra_stats.faults_during_hold >= FAULTS_DURING_HOLDS_MAX
             || !self.rng.chance(FAULT_DURING_HOLD_PER_MILLE)
         {
             return;

@@ -70,6 +70,7 @@ impl World {
                     | Input::Answer(_)
                     | Input::GroupDone { .. }
                     | Input::Produce(_)
+                    | Input::Worker(_)
                     | Input::Agent(_)
                     | Input::Consume { .. }
                     | Input::Arriving { .. }
@@ -288,6 +289,11 @@ impl World {
             Input::Consume { reader, from } => {
                 return self.deliver_consumer_fetch(node, running, reader, from);
             }
+            Input::UncheckedBatch(produced) => {
+                // This fails unless the node is the leader.
+                let _ = replica.append_proposal(now, &produced.batch, produced.records);
+            }
+            Input::Worker(request) => self.deliver_worker_request(node, running, *request),
             Input::AclStep => self.send_acl_client_request(node, running),
             Input::Latest(request_id) => {
                 self.list_latest(node, running, request_id);
@@ -585,6 +591,7 @@ impl World {
             // accepted as a voter.
             self.schedule_fault_follow_up(0, FaultFollowUp::EndSecondHistory);
         }
+        self.report_append_to_expiry_checker(entry, &batch.bytes);
         if quorate_format::access_edits_in_batch(&batch.bytes).is_some() {
             self.permissions.acl_batch_hashes.insert(entry.content);
         }
@@ -660,6 +667,8 @@ impl World {
             checkers.durability_by_node[node].appended(),
             voters.iter().map(disk_of),
         )?;
+        let committed = checkers.committed_log.log();
+        checkers.expiries.follow(self.now, committed)?;
         if raft.role() == Role::Leader {
             let last = checkers.durability_by_node[node]
                 .appended()

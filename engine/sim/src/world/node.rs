@@ -38,6 +38,7 @@ use quorate_storage::{
     read_history, read_log_identity_hash, read_log_version, read_voter_holders, snapshot_producers,
     write_history,
 };
+use quorate_wire::ApiRequest;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::PathBuf;
@@ -326,6 +327,10 @@ pub(crate) enum Input {
     SnapshotDone(Box<SnapshotDone>),
     Repaired(Box<(SegmentRepair, Result<Repaired, StorageError>)>),
     Produce(Produced),
+    /// A batch that the leader stores without looking at its headers, as release 0.7.0 would.
+    UncheckedBatch(Produced),
+    /// A worker's request, with its request number and API version.
+    Worker(Box<(u64, i16, ApiRequest)>),
     Consume {
         /// The reader's index and the request number.
         reader: (usize, u64),

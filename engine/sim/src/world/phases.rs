@@ -9,6 +9,7 @@
 //! every node is power-cycled, and its recovered log is compared with the committed log.
 
 use crate::checkers::{LogCopy, Violation};
+use crate::clients::worker_steps::LAST_EXPIRY_DURATION_MAX;
 use crate::clients::workload::IdempotentProducer;
 use crate::faults::plan::Phase;
 use crate::scenario::{COMMITS_PER_S_MIN, LEADER_CHANGES_MIN};
@@ -78,6 +79,7 @@ impl World {
 
     pub(crate) fn check_recovery_progress(&mut self) -> Result<(), Violation> {
         self.reset_observer_history_ids();
+        self.check_dead_keys_expire()?;
         match self.phase {
             Phase::Recovering { since } => {
                 let now = self.now;
@@ -160,9 +162,14 @@ impl World {
                 self.check_epoch_stays_stable(since, self.newest_epoch())?;
             }
             Phase::Settling { since } => {
-                if self.are_all_nodes_caught_up() {
+                if self.has_expiring_keys() {
+                    let what = "not all keys expired";
+                    self.check_liveness_deadline(since, LAST_EXPIRY_DURATION_MAX, what)?;
+                    self.fleet.had_expiring_keys_at = self.now;
+                } else if self.are_all_nodes_caught_up() {
                     self.phase = Phase::Over;
                 } else {
+                    let since = since.max(self.fleet.had_expiring_keys_at);
                     self.check_liveness_deadline(since, 0, "not all nodes caught up")?;
                 }
             }

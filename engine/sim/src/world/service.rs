@@ -7,6 +7,7 @@ use crate::clients::key_steps::KEY_CLIENT_LOOP;
 use crate::clients::member_steps::GROUP_CLIENT_LOOP;
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::clients::slow_reader::SLOW_READER_INDEX;
+use crate::clients::worker_steps::WORKER_CLIENT_LOOP;
 use crate::clients::workload::{FetchOutcome, ProduceOutcome, Produced};
 use crate::mutant::Mutant;
 use crate::trace::EventSource;
@@ -238,6 +239,9 @@ impl World {
             }
             Reply::Response(response) if answer.lane == KEY_CLIENT_LOOP => {
                 self.on_key_response(node, number, response)
+            }
+            Reply::Response(response) if answer.lane == WORKER_CLIENT_LOOP => {
+                self.on_worker_response(node, number, &response)
             }
             Reply::Response(ApiResponse::Produce(response)) => {
                 self.on_produce_response(node, running, OpId(number), &response)

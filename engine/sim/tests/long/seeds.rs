@@ -9,8 +9,8 @@ mod ve9249222;
 
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
-    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, RunMode, S, Scenario,
-    Stats, WriteGroupHoldMode, WriteGroupHoldStats, run, run_with_group_hold_mode,
+    COMMITS_PER_S_MIN, Cut, ExtraStats, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, RunMode,
+    S, Scenario, Stats, WriteGroupHoldMode, run, run_with_group_hold_mode,
     run_with_lasting_defects, shrink,
 };
 
@@ -24,12 +24,12 @@ const SEEDS_MAX: u64 = 80;
 #[test]
 fn seeds_reach_their_coverage_goals_without_violations() {
     let mut totals = Stats::default();
-    let mut all_holds = WriteGroupHoldStats::default();
+    let mut all_extras = ExtraStats::default();
     for seed in 0..SEEDS_MAX {
-        if seed >= SEEDS && all_holds.faults_during_hold > 0 && zero_counters(&totals).is_empty() {
+        if seed >= SEEDS && has_all_extra_events(&all_extras) && zero_counters(&totals).is_empty() {
             break;
         }
-        let (outcome, holds) =
+        let (outcome, extras) =
             run_with_group_hold_mode(Scenario::of(seed), WriteGroupHoldMode::On, false);
         if let Some(violation) = outcome.violation {
             panic!("cargo run --release -p quorate-sim -- --seed {seed} --trace: {violation}");
@@ -52,15 +52,27 @@ fn seeds_reach_their_coverage_goals_without_violations() {
             "seed {seed}: {stats}"
         );
         totals += stats;
-        all_holds += holds;
+        all_extras += extras;
     }
-    println!("{totals}, {all_holds}");
+    println!("{totals}, {all_extras}");
     assert!(
-        (1..all_holds.holds_started).contains(&all_holds.holds_timed_out),
-        "{all_holds}"
+        (1..all_extras.holds_started).contains(&all_extras.holds_timed_out),
+        "{all_extras}"
     );
-    assert!(all_holds.faults_during_hold > 0, "{all_holds}");
+    assert!(has_all_extra_events(&all_extras), "{all_extras}");
     assert_eq!(zero_counters(&totals), [""; 0], "{totals}");
+}
+
+fn has_all_extra_events(totals: &ExtraStats) -> bool {
+    let counts = [
+        totals.faults_during_hold,
+        totals.expired_keys,
+        totals.renewals_under_later_leader,
+        totals.refused_renewals,
+        totals.takeovers,
+        totals.headers_before_switch,
+    ];
+    !counts.contains(&0)
 }
 
 /// Returns the labels of the counters that are still zero, except for known rare events.
@@ -328,6 +340,28 @@ fn mutant_whose_replicas_serve_uncommitted_records_is_detected_by_a_reader() {
         matches!(found, Some(Violation::ShownUncommitted { .. }))
     };
     let seed = (0..20).find(is_shown).expect("the mutant was not found");
+    assert_eq!(violation(seed, false), None, "seed {seed}");
+}
+
+#[test]
+fn mutant_that_renews_on_a_deposed_leader_is_detected_by_an_early_removal() {
+    let violation = |seed, renews_unconfirmed| {
+        let mode = RunMode {
+            renews_unconfirmed,
+            ..WriteGroupHoldMode::On.into()
+        };
+        let mut scenario = Scenario::of(seed);
+        for planned in scenario.faults.iter_mut().step_by(2) {
+            planned.fault = Fault::CutOffLeader;
+        }
+        run_with_group_hold_mode(scenario, mode, false).0.violation
+    };
+    let is_early = |seed: &u64| {
+        let found = violation(*seed, true);
+        matches!(found, Some(Violation::State(what)) if what.contains("removed too early"))
+    };
+    let seed = (0..20).find(is_early).expect("the mutant was not found");
+    println!("DeposedLeaderRenews: seed {seed}");
     assert_eq!(violation(seed, false), None, "seed {seed}");
 }
 
