@@ -13,6 +13,7 @@ pub mod corpus;
 mod encrypted;
 mod etcd;
 mod etcd_files;
+mod expiry;
 mod frames;
 mod messages;
 mod node;
@@ -26,6 +27,7 @@ pub use batches::{batches, marks};
 pub use encrypted::encrypted;
 pub use etcd::{etcd, etcd_seeds};
 pub use etcd_files::etcd_files;
+pub use expiry::expiry;
 pub use frames::frames;
 pub use messages::{apis_in_corpus_order, requests, responses, selected_listener_and_api};
 pub use node::{flood_with_requests, node};
@@ -44,6 +46,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("frames", frames),
     ("encrypted", encrypted),
     ("node", node),
+    ("expiry", expiry),
     ("batches", batches),
     ("marks", marks),
     ("recovery", recovery),

@@ -26,15 +26,15 @@ use quorate_replica::{Now, Work};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, Io, LogEvent, LogWriter, open_log};
 use quorate_wire::{
-    ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, begin_quorum_epoch, end_quorum_epoch,
-    fetch, fetch_snapshot, vote,
+    ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, Writer, begin_quorum_epoch,
+    end_quorum_epoch, fetch, fetch_snapshot, vote,
 };
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-const TOPIC: &str = "__cluster_metadata";
+pub(crate) const TOPIC: &str = "__cluster_metadata";
 /// The maximum number of steps executed per input.
-const STEPS_MAX: usize = 64;
+pub(crate) const STEPS_MAX: usize = 64;
 
 /// Fuzzes a node. The first byte selects one or three voters. The rest encodes steps: a request to
 /// either listener, a peer's response or disconnection, the passing of time, or the completion of
@@ -65,13 +65,8 @@ pub fn flood_with_requests(
     count: usize,
     mut body: impl FnMut() -> Vec<u8>,
 ) {
-    let mut node = Node::new(1);
-    node.run_until_idle();
-    node.advance_time(4_000);
-    node.run_until_idle();
-    let raft = node.member.replica.raft();
-    assert_eq!(raft.role(), Role::Leader);
-    let epoch = raft.epoch();
+    let mut node = Node::sole_leader();
+    let epoch = node.member.replica.raft().epoch();
     let lane = match kind {
         ListenerKind::Client => Lane::Clients,
         ListenerKind::Controller => Lane::Controllers,
@@ -102,12 +97,12 @@ enum BackgroundTask {
     Snapshot(quorate_replica::replica::SnapshotTask),
 }
 
-struct Node {
-    now: Now,
+pub(crate) struct Node {
+    pub(crate) now: Now,
     identity: Arc<Identity>,
     disk: SimDisk,
     writer: LogWriter<SimDisk>,
-    member: Member,
+    pub(crate) member: Member,
     client_connection: Connection,
     controller_connection: Connection,
     next_correlation_id: i32,
@@ -219,6 +214,15 @@ impl Node {
         node
     }
 
+    pub(crate) fn sole_leader() -> Self {
+        let mut node = Self::new(1);
+        node.run_until_idle();
+        node.advance_time(4_000);
+        node.run_until_idle();
+        assert_eq!(node.member.replica.raft().role(), Role::Leader);
+        node
+    }
+
     fn step(&mut self, source: &mut FuzzInput<'_>) {
         match source.take_byte() % 8 {
             0 | 1 => self.send_fuzzed_request(Lane::Clients, source),
@@ -244,6 +248,12 @@ impl Node {
         let (api, version) = choose_listener_api(kind, source);
         let count = source.take_u16();
         self.send_request(lane, api, version, source.take(count));
+    }
+
+    pub(crate) fn send_client_request(&mut self, request: &ApiRequest, version: i16) {
+        let mut body = Writer::new();
+        request.encode(version, &mut body).expect("a valid request");
+        self.send_request(Lane::Clients, request.api(), version, &body.into_bytes());
     }
 
     fn send_request(&mut self, lane: Lane, api: ApiKey, version: i16, body: &[u8]) {
@@ -383,7 +393,7 @@ impl Node {
     }
 
     /// Advances time by `ms` and fires the timers that become due.
-    fn advance_time(&mut self, ms: u64) {
+    pub(crate) fn advance_time(&mut self, ms: u64) {
         let end = self.now.instant.plus_ms(ms);
         // Each timer must be rearmed at least a millisecond ahead, or the node would spin.
         for _ in 0..4 * ms + 4 {
@@ -447,7 +457,7 @@ impl Node {
     }
 
     /// Runs background jobs and log I/O until none is pending.
-    fn run_until_idle(&mut self) {
+    pub(crate) fn run_until_idle(&mut self) {
         loop {
             self.finish_loop_iteration();
             if let Some(task) = self.background_tasks.pop_front() {

@@ -62,6 +62,15 @@ fn withstands(kind: ListenerKind) {
 }
 
 #[test]
+fn random_ttl_headers_and_renewals_expire_only_the_right_keys() {
+    let known = corpus::read("expiry").expect("a corpus");
+    let mut chance = Chance(1);
+    for _ in 0..300 {
+        quorate_fuzz::expiry(&[chance.body(&known), chance.body(&known)].concat());
+    }
+}
+
+#[test]
 fn a_client_listener_withstands_ten_thousand_requests_of_every_kind() {
     withstands(ListenerKind::Client);
 }
