@@ -81,6 +81,13 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
             flags.ignored_flags.join(", ")
         );
     }
+    if flags.wants_lease_checkpoints {
+        tracing::warn!(
+            "lease checkpoints are not supported, so each new leader restarts every lease with its \
+             full TTL. A lease never expires early, but one that is longer than the time between \
+             elections never expires. Revoke such leases yourself, or use shorter ones"
+        );
+    }
     if !flags.overridden_flags.is_empty() {
         tracing::warn!(
             "the config file overrides these flags or variables: {}",
