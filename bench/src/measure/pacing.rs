@@ -3,7 +3,8 @@
 //! In a closed loop, a client starts its next commit when the previous one completes. In an open
 //! loop, commits are due at a fixed rate, and latency counts from that time even if no client was
 //! idle then. This avoids coordinated omission: a server that stalls is also charged for the
-//! commits that could not be sent during the stall.
+//! commits that could not be sent during the stall. A rate far above the server's capacity then
+//! leaves a backlog that takes many times the plan's duration, so a plan can limit that time.
 //!
 //! Every client asks a [`Schedule`], either from its own event loop, through [`run`], or through
 //! `tasks`. `bench/peers/Generator.java` repeats the rules for clients in Java.
@@ -26,6 +27,8 @@ pub(crate) struct Schedule {
     /// The time at which the next commit of an open loop is due, or `None` for a closed loop.
     next_due_at: Option<Instant>,
     interval: Duration,
+    /// The time after which an open loop leaves its overdue commits unsent, if it has such a limit.
+    gives_up_at: Option<Instant>,
     budget: CommitBudget,
 }
 
@@ -38,6 +41,9 @@ impl Schedule {
             measured_window: start..start + plan.duration,
             next_due_at: plan.rate.map(|_| now),
             interval: plan.commit_interval(),
+            gives_up_at: plan
+                .catch_up_time_max
+                .map(|limit| start + plan.duration + limit),
             budget: plan.budget.clone(),
         }
     }
@@ -46,6 +52,12 @@ impl Schedule {
     pub(crate) fn take_due_commit(&mut self, now: Instant) -> Option<Instant> {
         if self.has_ended(now) {
             return None;
+        }
+        // The backlog of the warm-up could otherwise use up the whole time of the measurement.
+        if self.gives_up_at.is_some() && now >= self.measured_window.start {
+            self.next_due_at = self
+                .next_due_at
+                .map(|due| due.max(self.measured_window.start));
         }
         match self.next_due_at {
             None => self.budget.try_take().then_some(now),
@@ -62,7 +74,9 @@ impl Schedule {
 
     /// Returns whether no further commit will start.
     pub(crate) fn has_ended(&self, now: Instant) -> bool {
-        self.next_due_at.unwrap_or(now) >= self.measured_window.end || self.budget.is_exhausted()
+        self.next_due_at.unwrap_or(now) >= self.measured_window.end
+            || self.gives_up_at.is_some_and(|limit| now >= limit)
+            || self.budget.is_exhausted()
     }
 
     /// Returns whether a commit that started at `start` counts, and is not part of the warm-up.
@@ -216,5 +230,29 @@ mod tests {
         let latencies = run(&mut StallingServer::default(), &plan).unwrap();
         assert_eq!(latencies.count(), 200);
         assert!(latencies.quantile_us(0.5) >= 99_000.0);
+    }
+
+    #[test]
+    fn an_overloaded_open_loop_measures_after_its_warm_up_and_ends_at_its_limit() {
+        let second = Duration::from_secs(1);
+        let plan = Plan {
+            warm_up: 2 * second,
+            catch_up_time_max: Some(second),
+            ..Plan::open_loop(100_000.0, 2.0)
+        };
+        let mut schedule = Schedule::start(&plan);
+        let mut now = schedule.measured_window.start - plan.warm_up;
+        let mut latencies = Latencies::default();
+        // The server takes 1 ms for each commit.
+        while let Some(start) = schedule.take_due_commit(now) {
+            now += Duration::from_millis(1);
+            if schedule.is_measured(start) {
+                latencies.record(now - start);
+            }
+        }
+        assert_eq!(now, schedule.measured_window.end + second);
+        assert_eq!(latencies.count(), 3000);
+        assert_eq!(plan.unsent_commits(&latencies), 197_000);
+        assert_eq!(plan.actual_seconds(&latencies), 3.0);
     }
 }

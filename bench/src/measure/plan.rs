@@ -25,6 +25,9 @@ pub(crate) struct Plan {
     /// The commits to start per second (open loop). With `None`, each client starts its next commit
     /// when the previous one completes (closed loop).
     pub(crate) rate: Option<f64>,
+    /// How long after its duration an open loop may go on starting the commits that are overdue.
+    /// With `None`, it starts them all, however long that takes.
+    pub(crate) catch_up_time_max: Option<Duration>,
     pub(crate) record_size: usize,
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
@@ -41,8 +44,18 @@ impl Plan {
     /// Returns the time that the commits of one run took. An open loop that falls behind takes
     /// longer than planned, by as much as its latency grows.
     pub(crate) fn actual_seconds(&self, run: &Latencies) -> f64 {
-        let overrun = self.rate.map_or(Duration::ZERO, |_| run.last_minus_first());
+        let overrun = match (self.rate, self.catch_up_time_max) {
+            (None, _) => Duration::ZERO,
+            (Some(_), Some(limit)) if self.unsent_commits(run) > 0 => limit,
+            (Some(_), _) => run.last_minus_first(),
+        };
         (self.duration + overrun).as_secs_f64()
+    }
+
+    /// Returns how many commits of an open loop were due during its duration, but never started.
+    pub(crate) fn unsent_commits(&self, run: &Latencies) -> u64 {
+        let due = self.duration.div_duration_f64(self.commit_interval()) as u64;
+        self.rate.map_or(0, |_| due.saturating_sub(run.count()))
     }
 
     pub(crate) fn has_one_client(&self) -> bool {
@@ -69,6 +82,7 @@ impl Plan {
             clients,
             connections: CONNECTIONS_MAX,
             rate: None,
+            catch_up_time_max: None,
             record_size: 256,
             warm_up: Duration::from_millis(300),
             duration: Duration::from_secs_f64(seconds),

@@ -30,6 +30,17 @@ fn commit_runs_without_io_uring_and_ignores_the_bootstrap_server_variable() {
 }
 
 #[test]
+fn commit_ends_with_an_unreachable_rate_and_reports_its_unsent_commits() {
+    // One client would need hours for these commits.
+    let load = ["--rate=100000000", "--seconds=0.5", "--warmup-seconds=0.5"];
+    let rows = bench(&[&["commit", "--clients=1"], &load[..]].concat());
+    let shortfall = &rows[0]["rate_not_reached"];
+    assert_eq!(shortfall["offered_per_s"], 1e8, "{rows}");
+    let unsent = shortfall["unsent_commits"].as_u64().unwrap();
+    assert!((49_000_000..=50_000_000).contains(&unsent), "{rows}");
+}
+
+#[test]
 fn the_echo_server_responds_to_one_and_to_many_clients() {
     let rows = bench(&["echo", "--clients", "1,40", "--seconds", "0.2"]);
     assert!(rows[0]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");

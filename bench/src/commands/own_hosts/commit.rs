@@ -29,6 +29,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 use target::Target;
 
+/// How long an open loop may work off its backlog after `--seconds`.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(2);
+/// The share of `--rate` from which it counts as reached.
+const REACHED_RATE_FRACTION: f64 = 0.95;
+
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Numbers of clients, measured in turn
@@ -49,7 +54,8 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0, value_name = "SECONDS")]
     warmup_seconds: f64,
     /// Begin this many commits per second, even while earlier ones are in flight (open loop).
-    /// Latency counts from the planned start of a commit
+    /// Latency counts from the planned start of a commit. A run that falls behind ends at most 2 s
+    /// late, and says so
     #[arg(long, value_name = "COMMITS_PER_S")]
     rate: Option<f64>,
     /// Servers of a quorum. Default: the command starts three voters, even if
@@ -101,6 +107,16 @@ struct CommitStats {
     max_us: f64,
     commits_per_s: f64,
     mb_per_s: f64,
+    /// How far an open loop fell short of its rate, or `None` if it kept up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate_not_reached: Option<Shortfall>,
+}
+
+#[derive(Debug, Serialize)]
+struct Shortfall {
+    offered_per_s: f64,
+    /// The commits that were due but never started, and are missing from the latencies.
+    unsent_commits: u64,
 }
 
 /// Runs the benchmark for each number of clients and prints the results.
@@ -180,6 +196,7 @@ fn build_plan(arguments: &Arguments, clients: usize) -> Plan {
     Plan {
         connections: arguments.connections,
         rate: arguments.rate,
+        catch_up_time_max: arguments.rate.map(|_| CATCH_UP_TIME_MAX),
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.warmup_seconds),
         spin_time: Duration::from_micros(arguments.spin_us),
@@ -188,8 +205,16 @@ fn build_plan(arguments: &Arguments, clients: usize) -> Plan {
 }
 
 fn summarize(target: &str, plan: &Plan, latencies: &Latencies) -> CommitStats {
-    let commits_per_s = latencies.count() as f64 / plan.actual_seconds(latencies);
+    let seconds = plan.actual_seconds(latencies);
+    let commits_per_s = latencies.count() as f64 / seconds;
+    let unsent_commits = plan.unsent_commits(latencies);
+    let is_late = plan.duration.as_secs_f64() < REACHED_RATE_FRACTION * seconds;
+    let missed_rate = plan.rate.filter(|_| unsent_commits > 0 || is_late);
     CommitStats {
+        rate_not_reached: missed_rate.map(|offered_per_s| Shortfall {
+            offered_per_s,
+            unsent_commits,
+        }),
         version: env!("CARGO_PKG_VERSION"),
         target: target.to_owned(),
         record_size: plan.record_size,
@@ -208,8 +233,16 @@ fn to_text(row: &CommitStats) -> String {
         [row.p50_us, row.p99_us, row.p999_us, row.max_us].map(output::format_us);
     let clients = row.clients;
     let noun = if clients == 1 { "client: " } else { "clients:" };
-    format!(
+    let mut text = format!(
         "{clients:5} {noun} p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}, {} commits/s, {} MB/s",
         row.commits_per_s, row.mb_per_s
-    )
+    );
+    if let Some(shortfall) = &row.rate_not_reached {
+        text += &format!(
+            "\n      The rate of {} commits/s was not reached, and {} commits were not sent. The \
+             latencies include the wait for a free client. Raise --clients, or lower --rate.",
+            shortfall.offered_per_s, shortfall.unsent_commits
+        );
+    }
+    text
 }

@@ -188,6 +188,36 @@ fn an_open_loop_that_falls_behind_reports_the_rate_that_it_achieved() {
 }
 
 #[test]
+fn only_an_open_loop_that_falls_behind_says_that_its_rate_was_not_reached() {
+    let text = |rate, commits, delay_ms: fn(u64) -> u64| {
+        let plan = Plan {
+            rate,
+            catch_up_time_max: rate.map(|_| super::CATCH_UP_TIME_MAX),
+            ..Plan::one_client(1.0)
+        };
+        let latencies = (0..commits).map(|number| Duration::from_millis(delay_ms(number)));
+        super::to_text(&super::summarize("", &plan, &latencies.collect()))
+    };
+    for (rate, commits) in [
+        (None, 5),
+        (Some(1000.0), 1000),
+        (Some(7.5), 7),
+        (Some(0.5), 0),
+    ] {
+        let text = text(rate, commits, |_| 1);
+        assert!(!text.contains("not reached"), "{rate:?}: {text}");
+    }
+    let late = text(Some(1000.0), 1000, |number| number);
+    assert!(late.contains("not reached, and 0 commits"), "{late}");
+    let abandoned = text(Some(1000.0), 300, |number| 9 * number);
+    assert!(abandoned.contains(" 100 commits/s"), "{abandoned}");
+    assert!(
+        abandoned.contains("and 700 commits were not sent"),
+        "{abandoned}"
+    );
+}
+
+#[test]
 fn a_closed_loop_ends_when_its_budget_runs_out() {
     let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
     let plan = Plan {
