@@ -1,5 +1,8 @@
 //! Tests that imports, an application and a shell script written for earlier releases still work.
 //! Do not adapt them to new code. Keep the old paths, flags and names valid instead.
+//!
+//! `tidy/pins.rs` fails if one of these files changes. That includes their headers, some of which
+//! still allow protocol messages to gain fields. There is no such exception.
 
 #[rustfmt::skip]
 mod a60afe8;

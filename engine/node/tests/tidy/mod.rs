@@ -5,6 +5,7 @@
 
 mod imports;
 mod packages;
+mod pins;
 mod texts;
 
 use imports::{circle, imports};
