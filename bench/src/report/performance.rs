@@ -12,6 +12,7 @@ mod floor;
 mod front;
 mod kafka_raft;
 mod loops;
+mod losses;
 mod pipeline;
 mod rivals;
 mod soak;

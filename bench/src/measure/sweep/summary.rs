@@ -70,7 +70,7 @@ impl Metric {
         micros.map(|micros| micros / 1e3)
     }
 
-    pub(super) fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Rate => "commits/s",
             Self::P50 => "p50 in ms",
@@ -275,22 +275,13 @@ impl Summary<'_> {
         table
     }
 
-    /// Names each load with the figures in which each run of `rival` is better than each run of
-    /// `ours`.
-    pub(crate) fn clear_losses(&self, ours: &str, rival: &str) -> Vec<String> {
-        let mut figures_by_load = BTreeMap::<_, Vec<_>>::new();
-        for cell @ (load, figure) in self.cells() {
-            if let Some((own, other)) = self.results_if_behind(ours, rival, cell)
-                && own.is_none_or(|own| !own.overlaps(other))
-            {
-                let name = figure.label().trim_end_matches(" in ms");
-                figures_by_load.entry(load).or_default().push(name);
-            }
-        }
-        figures_by_load
-            .into_iter()
-            .map(|(load, figures)| format!("{} ({})", load.label(), figures.join(", ")))
-            .collect()
+    /// Returns the cells in which each run of `rival` is better than each run of `ours`.
+    pub(crate) fn clear_losses(&self, ours: &str, rival: &str) -> Vec<(Load, Metric)> {
+        let is_clear = |cell: &(Load, Metric)| {
+            self.results_if_behind(ours, rival, *cell)
+                .is_some_and(|(own, other)| own.is_none_or(|own| !own.overlaps(other)))
+        };
+        self.cells().filter(is_clear).collect()
     }
 
     /// Returns the results of `ours` and `rival`, if the rival has the better median or the only

@@ -17,7 +17,8 @@ One client commits records of 256 bytes, with `log.flush.method=parallel`. strac
 calls of all threads. The other columns are for the raft thread, whose waits are calls of
 `io_uring_enter` or `epoll_wait`. Callgrind counts allocations and instructions in user space.
 Timers and new buffers add the fractions. strace has a run of its own. It slows the node, so more
-events share a wait there.\n\n";
+events share a wait there. The counts are those of [the measured commit](comparison.md#method),
+and [bench/DESIGN.md](../bench/DESIGN.md#throughput-and-cpu-time) follows the current code.\n\n";
 
 /// The configurations to measure, as (row name, arguments of `costs`).
 const CONFIGURATIONS: [(&str, &str); 6] = [

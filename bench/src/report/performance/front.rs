@@ -1,12 +1,9 @@
 //! The front page of the reports, which states the main results. Each statement is derived from the
 //! stored data, and is left out if those are missing.
 
-use super::{Part, pipeline};
+use super::{Part, losses, pipeline};
 use crate::measure::Outcome;
-use crate::measure::names::{
-    AERON, AERON_PACKED, ETCD, FLOOR, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD,
-    QUORATE_UNBATCHED, ZOOKEEPER,
-};
+use crate::measure::names::{AERON, AERON_PACKED, ETCD, FLOOR, KAFKA, NATS, QUORATE, QUORATE_ETCD};
 use crate::measure::statistics::{Spread, format_number};
 use crate::measure::sweep::RunResult;
 use crate::measure::sweep::summary::{Load, Metric, Summary};
@@ -52,28 +49,6 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
         pipeline::verdict(report)?,
     ];
     let results = results.into_iter().flatten();
-    let losses = [
-        log_losses("On one disk", &logs),
-        log_losses("On volumes", &modelled),
-        log_losses(
-            "In longer runs on one disk",
-            &Summary(&read(Part::SustainedShared)?),
-        ),
-        log_losses(
-            "In longer runs on volumes",
-            &Summary(&read(Part::Sustained)?),
-        ),
-        losses(
-            "Among the stores",
-            &stores,
-            QUORATE_ETCD,
-            &[ETCD, ZOOKEEPER],
-        ),
-        log_losses(
-            "From producer to consumer",
-            &Summary(&read(Part::Delivery)?),
-        ),
-    ];
     let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;
     let origin = origins.iter().find(|origin| origin.part == "logs");
     let has_soak = Part::Soak.path(report, "csv").exists();
@@ -85,10 +60,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
         origin = origin
             .map(Provenance::short_description)
             .unwrap_or_default(),
-        losses = match losses.concat() {
-            none if none.is_empty() => "No rival is ahead beyond the ranges.\n".to_owned(),
-            losses => losses,
-        },
+        losses = losses::summary(&losses::read(report)?),
         soak = if has_soak { SOAK_LINK_ROW } else { "" },
         readers = if readers::has_data(report) {
             readers::LINK_ROW
@@ -175,31 +147,11 @@ fn store_result(stores: &Summary<'_>) -> Option<String> {
     ))
 }
 
-/// Returns the [`losses`] of both ways to append. Single requests have only one counterpart.
-fn log_losses(place: &str, logs: &Summary<'_>) -> String {
-    losses(place, logs, QUORATE, &LOG_RIVALS)
-        + &losses(place, logs, QUORATE, &[KAFKA_UNFLUSHED])
-        + &losses(place, logs, QUORATE_UNBATCHED, &[AERON])
-}
-
-/// Returns a list item for each rival with the cells in which all of its runs were better than all
-/// of `ours`.
-fn losses(place: &str, summary: &Summary<'_>, ours: &str, rivals: &[&str]) -> String {
-    let item = |rival: &&str| {
-        let cells = summary.clear_losses(ours, rival);
-        (!cells.is_empty()).then(|| {
-            let cells = cells.join("; ");
-            format!("- {place}, \"{rival}\" is ahead of \"{ours}\" with {cells}.\n")
-        })
-    };
-    rivals.iter().filter_map(item).collect()
-}
-
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn rates(system: &str, rates: [f64; 3]) -> [RunResult; 3] {
+    pub(crate) fn rates(system: &str, rates: [f64; 3]) -> [RunResult; 3] {
         rates.map(|rate| RunResult {
             system: system.to_owned(),
             in_flight: 1024,
@@ -210,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_runs_are_level_and_only_a_clear_lead_is_a_loss() {
+    fn overlapping_runs_are_level_and_others_get_their_ratio() {
         let runs = [
             rates(QUORATE, [900.0, 1000.0, 1100.0]),
             rates(AERON_PACKED, [1050.0, 1500.0, 1600.0]),
@@ -220,21 +172,6 @@ mod tests {
         let text = log_rate(&summary).unwrap();
         assert!(text.contains("level with the rate of Aeron"), "{text}");
         assert!(text.contains("0.5 times that of Kafka"), "{text}");
-        let lost = losses("Here", &summary, QUORATE, &[AERON_PACKED, KAFKA]);
-        assert_eq!(lost.lines().count(), 1, "{lost}");
-        assert!(lost.contains(KAFKA), "{lost}");
         assert_eq!(store_result(&summary), None);
-    }
-
-    #[test]
-    fn a_loss_to_kafka_without_an_fsync_is_listed_with_its_load() {
-        let runs = [
-            rates(QUORATE, [900.0, 1000.0, 1100.0]),
-            rates(KAFKA_UNFLUSHED, [1900.0, 2000.0, 2100.0]),
-        ];
-        assert_eq!(
-            log_losses("A", &Summary(runs.as_flattened())),
-            "- A, \"Kafka, no fsync\" is ahead of \"Quorate\" with 1,024 in flight (commits/s).\n"
-        );
     }
 }

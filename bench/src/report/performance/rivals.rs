@@ -1,7 +1,7 @@
 //! The comparison with other systems, from `quorate-bench rivals`.
 
-use super::Part;
 use super::front::{HEADLINE_COLUMNS, LOG_RIVALS};
+use super::{Part, losses};
 use crate::commands::comparisons::rivals::{fsync, tools};
 use crate::measure::Outcome;
 use crate::measure::names::{
@@ -118,6 +118,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         sustained_shared = long_runs_table(&sustained_shared),
         modelled_cpus = cpu_table(modelled.0),
         modelled_losses = format_losses(&modelled.loss_table(QUORATE, &LOG_RIVALS)),
+        clear_losses = losses::full_table(&losses::read(report)?),
         log_losses = format_losses(&log_losses),
         single_losses = format_losses(&logs.loss_table(QUORATE_UNBATCHED, &[AERON])),
         modelled_single_losses = format_losses(&modelled.loss_table(QUORATE_UNBATCHED, &[AERON])),
