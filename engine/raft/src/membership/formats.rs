@@ -80,27 +80,19 @@ fn covers_log_version(version: u8, needed: u8) -> bool {
 /// The highest log version that Kafka nodes can read. They do not persist a version.
 const KAFKA_LOG_VERSION_MAX: u8 = LOG_VERSION_DYNAMIC_VOTERS;
 
-/// The log versions that this replica supports, has persisted and has seen.
-///
-/// The log version is the version of the log's format, which determines the releases that can read
-/// it.
+/// The [log versions](crate#log-version) that this replica supports, has persisted and has seen.
 #[derive(Debug)]
 pub(crate) struct LogFormatVersions {
     pub(crate) readable_version: u8,
-    /// The log version persisted in the local data directory.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// The [log version](crate#log-version) persisted in the local data directory.
     pub(crate) stored_version: u8,
     /// The highest log format version that a leader has asked this replica to persist.
     requested_version: u8,
     /// The log format version that the records in the log require, as set by
     /// `set_required_log_version`.
     version_required_by_records: u8,
-    /// The highest log version that a peer of this quorum has reported as persisted.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// The highest [log version](crate#log-version) that a peer of this quorum has reported as
+    /// persisted.
     pub(crate) highest_peer_version: u8,
 }
 
@@ -152,10 +144,8 @@ impl Raft {
             .map_err(VoterChangeError::Unsupported)
     }
 
-    /// Returns the live voters and observers of this leader that cannot read log `version`.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// Returns the live voters and observers of this leader that cannot read
+    /// [log `version`](crate#log-version).
     #[doc(hidden)]
     #[must_use]
     pub fn followers_below_log_version(&self, now: Instant, version: u8) -> Vec<NodeId> {
@@ -210,10 +200,7 @@ impl Raft {
             || allows_access_records(self.log_versions.highest_peer_version)
     }
 
-    /// Sets the log version that the records in the log require.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// Sets the [log version](crate#log-version) that the records in the log require.
     #[doc(hidden)]
     #[inline]
     pub fn set_required_log_version(&mut self, version: u8) {
@@ -285,11 +272,8 @@ impl Raft {
         Ok(())
     }
 
-    /// Returns the log version that this leader asks the voters to persist, or 0 if it is not the
-    /// leader.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// Returns the [log version](crate#log-version) that this leader asks the voters to persist, or
+    /// 0 if it is not the leader.
     pub(crate) fn requested_log_version(&self) -> u8 {
         match self.state {
             State::Leader(_) => self.log_versions.requested_version,
@@ -297,10 +281,7 @@ impl Raft {
         }
     }
 
-    /// Handles the leader's request that voters persist log `version`.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// Handles the leader's request that voters persist [log `version`](crate#log-version).
     pub(crate) fn on_log_version_requested(&mut self, version: u8) {
         if log_version_number(version) <= self.log_versions.readable_version && self.is_voter() {
             let requested = &mut self.log_versions.requested_version;
@@ -319,10 +300,7 @@ impl Raft {
             || self.awaits_existing_quorum()
     }
 
-    /// Returns the log version that a node must support to read this log.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// Returns the [log version](crate#log-version) that a node must support to read this log.
     fn log_version_in_use(&self) -> u8 {
         if self.has_voters_in_log() || self.log.start() > Offset(0) {
             self.log_versions
