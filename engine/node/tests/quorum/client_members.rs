@@ -191,6 +191,7 @@ async fn no_worker_expires_through_a_kill_a_hang_a_transfer_and_a_rolling_restar
         wait_for_count(history, 2).await?;
     }
 
+    let entries = client.list("workers/").await?.entries;
     let killed = voters.leader()?;
     voters.kill(killed.leader_id)?;
     voters.leader_after(killed.leader_epoch)?;
@@ -205,6 +206,7 @@ async fn no_worker_expires_through_a_kill_a_hang_a_transfer_and_a_rolling_restar
     voters.leader_after(hung.leader_epoch)?;
     sleep(TTL + s(1)).await;
     assert!(histories.iter().all(|history| history.borrow().len() == 1));
+    assert_eq!(client.list("workers/").await?.entries, entries);
 
     // The followers have left the leader that still hangs, well before a long poll has ended.
     let began = Instant::now();

@@ -1,7 +1,7 @@
 //! Tests keys with a TTL and their renewals, through the command, the Rust client and librdkafka.
 
 use super::client_services::until;
-use super::restoring::{SMALL, compact_past, run_client, save};
+use super::restoring::{SMALL, log_start, run_client, save};
 use crate::common::keys::{
     KEY_INDEX_FILE, client_of, gzipped, offset_of, relayed, restore, set_policy, with_conditions,
 };
@@ -335,34 +335,45 @@ async fn ttls_are_refused_until_the_switch_which_a_backup_keeps() -> TestResult 
     Ok(())
 }
 
+/// Restarts a sole voter, whose `key` must then live for a whole TTL and expire.
+async fn check_expiry_after_a_restart(voter: &mut Voters, client: &Client) -> TestResult {
+    voter.stop(1)?;
+    let began = Instant::now();
+    voter.restart(1)?;
+    wait_until_absent(client, "key").await?;
+    assert!(began.elapsed() >= TTL);
+    assert!(offset_of(client, "filler").await?.is_some());
+    Ok(())
+}
+
 #[tokio::test]
-async fn ttls_survive_a_compaction_and_a_restart_with_or_without_a_saved_index() -> TestResult {
+async fn ttl_survives_a_compaction_and_a_restart() -> TestResult {
     let mut voter = voter().setting(SMALL).start()?;
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let client = client_of(&voter).await?;
-    let file = voter.log_dir(1).join(KEY_INDEX_FILE);
-    for has_index in [true, false] {
-        let key = [("key", put_expiring(&client, "key", TTL).await?)];
-        let plain = client.put("plain", "").await?;
-        let is_saved = async || {
-            assert_eq!(client.renew(&key).await?, [Renewal::Renewed]);
-            client.put("filler", [0; 70_000]).await?;
-            Ok(file.exists())
-        };
-        until("a saved index", is_saved).await?;
-        compact_past(&voter, plain.0);
+    let offset = put_expiring(&client, "key", TTL).await?;
+    let is_compacted = async || {
+        assert_eq!(client.renew(&[("key", offset)]).await?, [Renewal::Renewed]);
+        client.put("filler", [0; 70_000]).await?;
+        Ok(log_start(&voter, 1) > Some(offset.0))
+    };
+    until("a compaction", is_compacted).await?;
+    check_expiry_after_a_restart(&mut voter, &client).await
+}
+
+#[tokio::test]
+async fn ttl_survives_in_the_saved_key_index() -> TestResult {
+    let small_segments = "internal.metadata.log.segment.bytes=65536";
+    let mut voter = voter().setting(small_segments).start()?;
+    let client = client_of(&voter).await?;
+    let key = [("key", put_expiring(&client, "key", TTL).await?)];
+    client.put("filler", [0; 70_000]).await?;
+    let is_saved = async || {
         assert_eq!(client.renew(&key).await?, [Renewal::Renewed]);
-        voter.stop(1)?;
-        if !has_index {
-            std::fs::remove_file(&file)?;
-        }
-        let began = Instant::now();
-        voter.restart(1)?;
-        wait_until_absent(&client, "key").await?;
-        assert!(began.elapsed() >= TTL);
-        assert_eq!(offset_of(&client, "plain").await?, Some(plain));
-        let log = voter.log_since_start(1);
-        assert_eq!(log.contains("loaded the saved key index"), has_index);
-    }
+        Ok(voter.log_dir(1).join(KEY_INDEX_FILE).exists())
+    };
+    until("a saved index", is_saved).await?;
+    check_expiry_after_a_restart(&mut voter, &client).await?;
+    voter.wait_for_log(1, &["loaded the saved key index"]);
     Ok(())
 }

@@ -89,6 +89,9 @@ pub(crate) struct Bootstrap {
     peer_voter_list_checksums: BTreeMap<NodeId, (Instant, u32)>,
     /// The data directory id of each voter that has voted for this replica during bootstrap.
     granting_voter_directories: BTreeMap<NodeId, DirectoryId>,
+    /// The highest log version that each of those voters reads. The first leader needs it before
+    /// any of them has fetched.
+    pub(crate) granting_voter_log_versions: BTreeMap<NodeId, u8>,
 }
 
 impl Bootstrap {
@@ -106,6 +109,7 @@ impl Bootstrap {
             voter_list_checksum: voter_list_checksum(listed),
             peer_voter_list_checksums: BTreeMap::new(),
             granting_voter_directories: BTreeMap::new(),
+            granting_voter_log_versions: BTreeMap::new(),
         }
     }
 
@@ -505,6 +509,8 @@ impl Raft {
         self.bootstrap
             .granting_voter_directories
             .insert(from, voter.directory_id);
+        let readable = stamp.map(|stamp| (from, stamp.readable_log_version));
+        self.bootstrap.granting_voter_log_versions.extend(readable);
         true
     }
 

@@ -175,12 +175,19 @@ impl Raft {
     }
 
     /// Returns whether this replica leads, and every other voter has reported that it can read log
-    /// `version`.
+    /// `version`, in its latest Fetch or else in its vote for the bootstrap.
     #[doc(hidden)]
     #[must_use]
     pub fn can_all_voters_read(&self, version: u8) -> bool {
-        let can_read = |stamp: SenderMetadata| stamp.readable_log_version >= version;
-        self.log_versions.readable_version >= version && self.have_all_voters_reported(can_read)
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let can_read = |(id, voter): (&NodeId, &Progress)| {
+            let fetched = voter.sender_metadata.map(|it| it.readable_log_version);
+            let voted = self.bootstrap.granting_voter_log_versions.get(id);
+            fetched.or(voted.copied()) >= Some(version)
+        };
+        self.log_versions.readable_version >= version && leader.voters.iter().all(can_read)
     }
 
     fn have_all_voters_reported(&self, has: impl Fn(SenderMetadata) -> bool) -> bool {
