@@ -58,9 +58,9 @@ impl Write {
         self
     }
 
-    /// Lets the key expire. The leader deletes it once `ttl` has passed since this write or its last
-    /// [renewal](crate::Client::renew), and never earlier. A later write of the key replaces the
-    /// TTL, or removes it if it has none.
+    /// Lets the key expire. The leader deletes it once `ttl` has passed since this write or its
+    /// last [renewal](crate::Client::renew), and never earlier. A later write of the key replaces
+    /// the TTL, or removes it if it has none.
     ///
     /// The write fails unless it is a put, `ttl` is between 100 ms and 30 days, and the quorum has
     /// the setting `expiry=on`.

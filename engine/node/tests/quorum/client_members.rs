@@ -201,6 +201,8 @@ async fn no_worker_expires_through_a_kill_a_hang_a_transfer_and_a_rolling_restar
         voters.stop(id)?;
         voters.restart(id)?;
     }
+    // The followers need a moment to begin a long poll at the leader that will hang.
+    sleep(TTL / 2).await;
     let hung = voters.leader()?;
     voters.pause(hung.leader_id)?;
     voters.leader_after(hung.leader_epoch)?;
