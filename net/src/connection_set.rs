@@ -491,7 +491,8 @@ impl ConnectionSet {
                         edit(&open.security, &mut inbound.request, version);
                         last.cached_encoding.clear();
                     }
-                    if matches!(&inbound.request, ApiRequest::Produce(request) if !request.is_renewal())
+                    if let ApiRequest::Produce(request) = &inbound.request
+                        && !request.is_renewal()
                     {
                         self.response_pacer
                             .on_produce(open.last_received_at, inbound.frame_bytes);

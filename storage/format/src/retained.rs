@@ -30,6 +30,16 @@ impl<'a> KeyedRecord<'a> {
         read_nullable_bytes(&mut &*self.value_and_headers, "").ok()?
     }
 
+    /// Returns the TTL in the record's headers, if there is one.
+    ///
+    /// # Errors
+    /// Returns the reason why the record cannot have that TTL.
+    #[doc(hidden)]
+    #[inline]
+    pub fn ttl_ms(&self) -> Result<Option<u32>, &'static str> {
+        crate::ttl::find_ttl(self.key, self.headers())
+    }
+
     /// Returns the names and values of the headers of a checked record. A missing value is empty.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
         let mut rest = self.value_and_headers;

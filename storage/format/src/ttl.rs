@@ -3,7 +3,6 @@
 //! `docs/expiry.md` says when such a key is deleted.
 
 use crate::conditions::parse_decimal;
-use crate::retained::KeyedRecord;
 use std::ops::RangeInclusive;
 
 /// The name of the record header that gives a key a TTL.
@@ -48,28 +47,23 @@ pub fn parse_ttl(value: &[u8]) -> Result<u32, &'static str> {
         .ok_or("quorate.ttl.ms must be between 100 and 2592000000, which is 30 days")
 }
 
-impl KeyedRecord<'_> {
-    /// Returns the TTL in the record's headers, if there is one.
-    ///
-    /// # Errors
-    /// Returns the reason why the record cannot have that TTL.
-    #[doc(hidden)]
-    #[inline]
-    pub fn ttl_ms(&self) -> Result<Option<u32>, &'static str> {
-        let mut headers = self
-            .headers()
-            .filter(|(name, _)| *name == TTL_HEADER.as_bytes());
-        let Some((_, value)) = headers.next() else {
-            return Ok(None);
-        };
-        match self.key {
-            None => Err("it has a TTL, but no key"),
-            Some(key) if key.len() > EXPIRING_KEY_BYTES_MAX => {
-                Err("it has a TTL, and its key is longer than 32 KiB")
-            }
-            Some(_) if headers.next().is_some() => Err("it has two quorate.ttl.ms headers"),
-            Some(_) => parse_ttl(value).map(Some),
+/// Returns the TTL in the `headers` of a record with `key`, or the reason why it is invalid.
+#[inline]
+pub(crate) fn find_ttl<'a>(
+    key: Option<&[u8]>,
+    headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+) -> Result<Option<u32>, &'static str> {
+    let mut ttls = headers.filter(|(name, _)| *name == TTL_HEADER.as_bytes());
+    let Some((_, value)) = ttls.next() else {
+        return Ok(None);
+    };
+    match key {
+        None => Err("it has a TTL, but no key"),
+        Some(key) if key.len() > EXPIRING_KEY_BYTES_MAX => {
+            Err("it has a TTL, and its key is longer than 32 KiB")
         }
+        Some(_) if ttls.next().is_some() => Err("it has two quorate.ttl.ms headers"),
+        Some(_) => parse_ttl(value).map(Some),
     }
 }
 

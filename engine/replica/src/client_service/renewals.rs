@@ -149,8 +149,8 @@ impl Renewals {
         cx.replica.request_full_iteration();
     }
 
-    /// Begins a round if one is due, or if `is_round_free` says that other requests need one anyway.
-    /// Responds to the renewals whose rounds have ended.
+    /// Begins a round if one is due, or if `is_round_free` says that other requests need one
+    /// anyway. Responds to the renewals whose rounds have ended.
     pub(super) fn on_tick(&mut self, cx: &mut Context, is_round_free: bool) {
         let now = cx.now.instant;
         if self

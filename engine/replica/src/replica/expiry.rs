@@ -151,8 +151,8 @@ impl Replica {
         }
     }
 
-    /// Restarts the TTLs of `keys`. Returns `None` if this leader is not ready to decide. The result
-    /// holds only after a confirmation round that begins later.
+    /// Restarts the TTLs of `keys`. Returns `None` if this leader is not ready to decide. The
+    /// result holds only after a confirmation round that begins later.
     pub(crate) fn renew_keys(&mut self, now: Now, keys: &[RenewedKey]) -> Option<RefusedRenewals> {
         let clock_ms = self.expiry_clock_ms(now.instant)?;
         let expiry_start = self.expiry_start()?;
@@ -180,9 +180,9 @@ impl Replica {
     /// Returns a lower bound of the time for which this leader could commit writes since the record
     /// at `offset` was committed or last renewed.
     ///
-    /// The age of a value with a TTL stays below that TTL until the value is gone for good. A client
-    /// that saw it expired could otherwise replace it under the next leader, with a condition that
-    /// still holds although the owner has renewed the value there.
+    /// The age of a value with a TTL stays below that TTL until the value is gone for good. A
+    /// client that saw it expired could otherwise replace it under the next leader, with a
+    /// condition that still holds although the owner has renewed the value there.
     pub(crate) fn record_age_ms(&mut self, now: Instant, offset: Offset) -> u64 {
         self.tick_commit_ages(now);
         let commit_age_ms = self.commit_ages.age_ms(offset);
