@@ -93,6 +93,7 @@ pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
 pub use snapshot::mutant::SnapshotMutant;
 pub use snapshot::read::SnapshotRead;
 pub use snapshot::room::reserve_snapshot_space;
+pub use snapshot::superseded::{BatchVisitor, SupersededRecords};
 pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
 pub use snapshot::{

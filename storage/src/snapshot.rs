@@ -44,5 +44,6 @@ pub(crate) mod read;
 pub(crate) mod room;
 mod scan;
 pub(crate) mod state;
+pub(crate) mod superseded;
 pub(crate) mod times;
 pub(crate) mod write;

@@ -15,6 +15,11 @@ pub(crate) const KEYS_MAX: usize = 12_000_000;
 /// relative offset plus 1, or 0 if the entry is empty.
 type Slot = [u32; 4];
 
+fn empty_slots(keys: usize) -> Vec<Slot> {
+    // A quarter stays free, so that searches are short.
+    vec![[0; 4]; keys + keys / 3 + 1]
+}
+
 #[derive(Debug)]
 pub(crate) struct KeyMap {
     slots: Vec<Slot>,
@@ -27,11 +32,20 @@ impl KeyMap {
     /// Creates a map for up to `keys` keys, with offsets starting at `base_offset`.
     pub(crate) fn new(base_offset: Offset, keys: usize) -> Self {
         Self {
-            // A quarter stays free, so that searches are short.
-            slots: vec![[0; 4]; keys + keys / 3 + 1],
+            slots: empty_slots(keys),
             key_count: 0,
             hashers: [RandomState::new(), RandomState::new()],
             base_offset,
+        }
+    }
+
+    /// Raises the map's capacity to `keys` keys.
+    pub(crate) fn grow(&mut self, keys: usize) {
+        assert!(keys >= self.key_count, "a key map cannot shrink");
+        let old_slots = std::mem::replace(&mut self.slots, empty_slots(keys));
+        for slot @ [a, b, c, _] in old_slots.into_iter().filter(|slot| slot[3] != 0) {
+            let (at, _) = self.find_slot_of_hash((u64::from(a) << 32) | u64::from(b), c);
+            self.slots[at] = slot;
         }
     }
 
@@ -60,6 +74,11 @@ impl KeyMap {
     /// Returns the slot of a key, or the empty one where it belongs.
     fn find_slot(&self, key: &[u8]) -> (usize, Slot) {
         let (first, second) = self.hash(key);
+        self.find_slot_of_hash(first, second)
+    }
+
+    #[inline]
+    fn find_slot_of_hash(&self, first: u64, second: u32) -> (usize, Slot) {
         let hash = [(first >> 32) as u32, first as u32, second];
         let slots = self.slots.len();
         let mut at = ((u128::from(first) * slots as u128) >> 64) as usize;
@@ -112,5 +131,11 @@ mod tests {
         }
         assert_eq!(map.get(b"another"), None);
         assert!(!map.has_capacity(2));
+
+        map.grow(1000);
+        assert!(map.has_capacity(500));
+        for key in 0..500_i64 {
+            assert_eq!(map.get(&key.to_be_bytes()), Some(Offset(2500 + key)));
+        }
     }
 }

@@ -7,10 +7,8 @@ use super::pieces::{for_each_snapshot_batch, iter_validated_batches};
 use super::{Pace, SnapshotError};
 use crate::disk::Disk;
 use crate::snapshot::info::SnapshotInfo;
-use crate::snapshot::key_map::KeyMap;
-use crate::snapshot::latest::RecordOffsetSet;
-use quorate_format::{BatchError, BatchHeader, BatchRecordFilter};
-use quorate_raft::Offset;
+use crate::snapshot::superseded::SupersededRecords;
+use quorate_format::{BatchError, BatchHeader};
 use std::path::Path;
 
 /// The minimum encoded size of a keyed record.
@@ -30,16 +28,14 @@ pub(super) fn read_latest_record_per_key<D: Disk>(
     if snapshot.first_tombstone_offset.is_some() {
         return for_each_snapshot_batch(disk, path, snapshot, pace, see);
     }
-    let replaced = find_superseded_records(disk, path, snapshot, keys_max, pace)?;
-    let mut retainer = BatchRecordFilter::default();
-    let mut number = -1;
+    let fitting = usize::try_from(snapshot.bytes / RECORD_BYTES_MIN).unwrap_or(usize::MAX);
+    let capacity = fitting.min(keys_max).max(1);
+    let mut superseded = SupersededRecords::find_with_capacity(capacity..=capacity, |visit| {
+        for_each_snapshot_batch(disk, path, snapshot, pace, visit)
+    })?;
     for_each_snapshot_batch(disk, path, snapshot, pace, |header, batch| {
-        let stays = retainer.retain(header, batch, |_| {
-            number += 1;
-            !replaced.has(Offset(number))
-        })?;
-        // Recompression can split one batch into several.
-        for (header, part) in iter_validated_batches(&stays.unwrap_or_default()) {
+        let latest = superseded.remove_from(header, batch, |_| true)?;
+        for (header, part) in iter_validated_batches(&latest) {
             if !see(&header, part)? {
                 return Ok(false);
             }
@@ -48,63 +44,16 @@ pub(super) fn read_latest_record_per_key<D: Disk>(
     })
 }
 
-/// Returns the set of records that a later record with the same key supersedes. Records are
-/// identified by their index in the snapshot, because offsets can have large gaps.
-fn find_superseded_records<D: Disk>(
-    disk: &D,
-    path: &Path,
-    snapshot: &SnapshotInfo,
-    keys_max: usize,
-    pace: Pace<'_>,
-) -> Result<RecordOffsetSet, SnapshotError> {
-    let fitting = usize::try_from(snapshot.bytes / RECORD_BYTES_MIN).unwrap_or(usize::MAX);
-    let mut replaced = RecordOffsetSet::new(Offset(0));
-    let mut retainer = BatchRecordFilter::default();
-    let mut first = Some(Offset(0));
-    // Each round takes as many keys as fit, and compares the records before them too.
-    while let Some(from) = first.take() {
-        let mut keys = KeyMap::new(from, fitting.min(keys_max).max(1));
-        let mut number = Offset(0);
-        for_each_snapshot_batch(disk, path, snapshot, pace, |header, batch| {
-            retainer.for_each_record(header, batch, |record| {
-                let key = record.key.filter(|_| number >= from && first.is_none());
-                match key {
-                    Some(key) if keys.has_capacity(1) && number < keys.offset_limit() => {
-                        if let Some(older) = keys.get(key) {
-                            replaced.add(older);
-                        }
-                        keys.insert(key, number);
-                    }
-                    Some(_) => first = Some(number),
-                    None => {}
-                }
-                number.0 += 1;
-            })?;
-            Ok(first.is_none())
-        })?;
-        number = Offset(0);
-        for_each_snapshot_batch(disk, path, snapshot, pace, |header, batch| {
-            retainer.for_each_record(header, batch, |record| {
-                if number < from && record.key.is_some_and(|key| keys.get(key).is_some()) {
-                    replaced.add(number);
-                }
-                number.0 += 1;
-            })?;
-            Ok(number < from)
-        })?;
-    }
-    Ok(replaced)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::sim_disk::SimDisk;
     use crate::snapshot::write::SnapshotWriter;
     use quorate_format::{
-        BATCH_HEADER_BYTES, BatchBuilder, NewRecord, SnapshotHeader, SnapshotLogRange, crc32c,
+        BATCH_HEADER_BYTES, BatchBuilder, BatchRecordFilter, NewRecord, SnapshotHeader,
+        SnapshotLogRange, crc32c,
     };
-    use quorate_raft::{Epoch, OffsetAndEpoch};
+    use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 
     /// Builds a batch with one record for each letter. A dash stands for a record without a key.
     fn batch(base: i64, keys: &str, value: Option<&[u8]>) -> Vec<u8> {
