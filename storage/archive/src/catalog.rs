@@ -2,25 +2,15 @@
 //! foreign.
 
 use crate::archive::Archive;
+use crate::chains::{Chain, assemble};
 use crate::error::ArchiveError;
 use crate::file::{StoredFile, read_ahead};
-use crate::layout::{file_directories, files, leading_number, partition_chain_directories};
+use crate::layout::{archive_id_of, file_directories, files, partition_chain_directories};
 use crate::manifest::Manifest;
-use std::collections::{BTreeMap, HashMap};
+use crate::time::format_time;
+use quorate_storage::BackupMetadata;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-
-/// A base and its pieces.
-#[derive(Debug)]
-pub struct Chain {
-    /// The number of the chain.
-    pub number: u32,
-    /// The runs that can be restored, beginning with the base. They end before the first bad file.
-    pub runs: Vec<Manifest>,
-    /// The readable runs after that file.
-    pub(crate) later_runs: Vec<Manifest>,
-    /// The bad files by their paths in the archive, which sort in the order of their runs.
-    pub faults: BTreeMap<String, ArchiveError>,
-}
 
 /// The chains of an archive, oldest first.
 #[derive(Debug)]
@@ -38,10 +28,34 @@ impl Catalog {
     /// # Errors
     /// Fails if the directory cannot be listed or has no archive.
     pub fn read(location: &Path, checks_content: bool) -> Result<Self, ArchiveError> {
+        Self::read_by_id(location, None, checks_content)
+    }
+
+    /// Works like [`Self::read`], but reads the archive `archive_id` instead of the newest one, if
+    /// that is given.
+    ///
+    /// # Errors
+    /// Also fails if `location` has no archive with that id.
+    pub fn read_by_id(
+        location: &Path,
+        archive_id: Option<i64>,
+        checks_content: bool,
+    ) -> Result<Self, ArchiveError> {
         let root = &Archive::open(location)?;
-        let mut manifests = HashMap::new();
+        let mut manifests = BTreeMap::new();
         let mut faults = BTreeMap::new();
-        let (directories, earlier_directories) = partition_chain_directories(root)?;
+        let (mut directories, mut earlier_directories) = partition_chain_directories(root)?;
+        if let Some(id) = archive_id {
+            directories.append(&mut earlier_directories);
+            directories.retain(|name| archive_id_of(name) == archive_id);
+            if directories.is_empty() {
+                return Err(ArchiveError::Refused(format!(
+                    "{} has no archive with the id {id}. Without --archive-id, the command names \
+                     the earlier archives",
+                    root.display()
+                )));
+            }
+        }
         for chain in directories {
             for directory in file_directories(root, &chain)? {
                 let names = files(root, &directory)?;
@@ -58,8 +72,8 @@ impl Catalog {
                 }
             }
         }
-        find_broken_links(root, &manifests, &mut faults);
-        let chains = group_by_chain(manifests, faults);
+        let bad_file = |path: &str, fault| ArchiveError::bad_file(&root.join(path), fault);
+        let chains = assemble(&manifests, faults, bad_file);
         if chains.is_empty() {
             return Err(ArchiveError::Refused(format!(
                 "{} has no archive. Name the directory of `quorate archive update`",
@@ -73,76 +87,35 @@ impl Catalog {
             earlier_directories,
         })
     }
-}
 
-fn chain_number_of(path: &str) -> u32 {
-    let directory = path.split('/').next().unwrap_or_default();
-    leading_number(directory).unwrap_or_default()
-}
+    /// Returns a warning if the same place has earlier archives, which the operator may have meant.
+    #[must_use]
+    pub fn earlier_archives_warning(&self) -> Option<String> {
+        let names = self.earlier_directories.iter();
+        let ids = BTreeSet::from_iter(names.filter_map(|name| archive_id_of(name)));
+        let flag = |id: &i64| match id {
+            0 => "--archive-id 0".to_owned(),
+            _ => format!("--archive-id {id} (begun at {})", format_time(*id)),
+        };
+        let flags = Vec::from_iter(ids.iter().rev().map(flag)).join(" or ");
+        (!ids.is_empty()).then(|| {
+            format!(
+                "{} also has an earlier archive, which is not read. If the quorum began again \
+                 after a loss, only that one has the old data. Choose it with {flags}",
+                self.root.display()
+            )
+        })
+    }
 
-/// Adds a fault for each file that the next run's file links to, and that is missing or another.
-fn find_broken_links(
-    root: &Archive,
-    manifests: &HashMap<String, Manifest>,
-    faults: &mut BTreeMap<String, ArchiveError>,
-) {
-    let paths = manifests.keys().chain(faults.keys());
-    let oldest_chain = paths.map(|path| chain_number_of(path)).min();
-    let mut found = Vec::new();
-    let mut path_by_run = HashMap::new();
-    for (path, manifest) in manifests {
-        if let Some(twin) = path_by_run.insert((manifest.chain, manifest.run), path) {
-            found.push((path, format!("has the same number as {twin}")));
-        }
-        for link in [&manifest.previous, &manifest.base].into_iter().flatten() {
-            let is_pruned = Some(chain_number_of(&link.path)) < oldest_chain;
-            match manifests.get(&link.path) {
-                None if !is_pruned => found.push((&link.path, "is missing".to_owned())),
-                Some(linked) if linked.checksum != link.checksum => {
-                    let fault = format!("and {path} come from different archives");
-                    found.push((&link.path, fault));
-                }
-                _ => {}
-            }
-        }
+    pub(crate) fn open(&self, run: &Manifest) -> Result<StoredFile, ArchiveError> {
+        StoredFile::open_linked(&self.root, &run.link())
     }
-    // The message for a file must not depend on the order of the hash map.
-    found.sort_unstable();
-    for (path, fault) in found {
-        let error = || ArchiveError::bad_file(&root.join(path), fault);
-        faults.entry(path.clone()).or_insert_with(error);
-    }
-}
 
-fn group_by_chain(
-    manifests: HashMap<String, Manifest>,
-    faults: BTreeMap<String, ArchiveError>,
-) -> Vec<Chain> {
-    let mut chains = BTreeMap::new();
-    let new_chain = |number: &u32| Chain {
-        number: *number,
-        runs: Vec::new(),
-        later_runs: Vec::new(),
-        faults: BTreeMap::new(),
-    };
-    for (path, fault) in faults {
-        let chain = chains.entry(chain_number_of(&path));
-        chain
-            .or_insert_with_key(new_chain)
-            .faults
-            .insert(path, fault);
+    /// Reads the settings, users and ACLs that the quorum had in `run`.
+    ///
+    /// # Errors
+    /// Fails if the file that has them is bad.
+    pub fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
+        StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
     }
-    for (path, manifest) in BTreeMap::from_iter(manifests) {
-        let chain = chains.entry(manifest.chain).or_insert_with_key(new_chain);
-        if chain.faults.contains_key(&path) {
-            continue;
-        }
-        let follows_fault = chain.faults.keys().next().is_some_and(|bad| *bad < path);
-        if follows_fault || manifest.run as usize != chain.runs.len() {
-            chain.later_runs.push(manifest);
-        } else {
-            chain.runs.push(manifest);
-        }
-    }
-    chains.into_values().collect()
 }

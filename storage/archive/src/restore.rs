@@ -1,53 +1,55 @@
-//! Selects a moment of an archive, and writes it as an ordinary backup file.
+//! Writes a moment of an archive as an ordinary backup file.
+//!
+//! The backup of a compacted log has only the newest record of each key, so its size is that of the
+//! state, however long the chain is. The same moment always gives the same records, because the
+//! voters of a new quorum may each restore it on their own.
 
-use crate::archive::Archive;
-use crate::catalog::{Catalog, Chain};
+use crate::catalog::Catalog;
+use crate::chains::Chain;
 use crate::error::ArchiveError;
 use crate::file::StoredFile;
 use crate::manifest::Manifest;
+use crate::moment::{BAD_FILE_ADVICE, Moment, select};
 use crate::time::{format_time, now_ms};
-use quorate_format::{StateMachineBatch, StateMachineRecord};
+use quorate_format::{
+    BatchError, BatchHeader, Cleanup, KeyedRecord, StateMachineBatch, StateMachineRecord, batches,
+};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::BackupMetadata;
+use quorate_storage::{Backup, BackupMetadata, SupersededRecords};
 use std::path::Path;
-
-/// The state of the log that a restore returns to.
-#[derive(Clone, Copy, Debug)]
-pub enum Moment {
-    /// The end of the newest run.
-    Newest,
-    /// The state before the batch that has this offset.
-    BeforeOffset(i64),
-    /// The end of the last run that had ended by this time, in milliseconds since the Unix epoch.
-    Time(i64),
-}
 
 /// A backup that is about to be written from an archive.
 #[derive(Debug)]
 pub struct RestorePlan<'a> {
-    root: &'a Archive,
+    catalog: &'a Catalog,
     /// The base and the pieces up to the one that has the moment.
-    runs: &'a [Manifest],
+    pub(crate) runs: &'a [Manifest],
+    /// The runs of other chains that have the moment too, in case a file of `runs` is damaged.
+    fallbacks: Vec<&'a [Manifest]>,
     /// The offset below which the backup has all records. It has none from there on.
     pub end_offset: i64,
     /// The metadata of the last run that the moment includes, or else that of the base.
     pub metadata: BackupMetadata,
+    /// Reasons for which the operator may not expect this backup.
+    pub warnings: Vec<String>,
 }
 
-impl Chain {
-    /// Returns the error for a moment that is behind this chain's first bad file, if it has one.
-    fn fault_error(&self) -> Option<ArchiveError> {
-        let (_, fault) = self.faults.first_key_value()?;
-        Some(ArchiveError::Refused(format!(
-            "{fault}. Get that file from another copy of the archive, or choose another moment. \
-             `quorate archive verify` lists those that can be restored"
-        )))
+/// Calls `attempt` for each of `sources` until one has no bad file.
+fn try_each_source<Source, Done>(
+    sources: impl IntoIterator<Item = Source>,
+    mut attempt: impl FnMut(Source) -> Result<Done, ArchiveError>,
+) -> Result<Done, ArchiveError> {
+    let mut first_fault = None;
+    for source in sources {
+        match attempt(source) {
+            Err(ArchiveError::BadFile { path, fault }) => {
+                let fault = format!("{fault}. {BAD_FILE_ADVICE}");
+                first_fault.get_or_insert(ArchiveError::BadFile { path, fault });
+            }
+            done => return done,
+        }
     }
-
-    fn runs_before_offset(&self, offset: i64) -> Option<&[Manifest]> {
-        let last = self.runs.iter().position(|run| offset <= run.end_offset)?;
-        (self.runs[0].start_offset <= offset).then(|| &self.runs[..=last])
-    }
+    Err(first_fault.expect("there is a source"))
 }
 
 impl Catalog {
@@ -60,21 +62,16 @@ impl Catalog {
         moment: Moment,
         chain: Option<u32>,
     ) -> Result<RestorePlan<'_>, ArchiveError> {
-        let chains = self.selected_chains(chain)?;
-        let runs = match moment {
-            Moment::Newest => runs_until_time(&chains, i64::MAX)?,
-            Moment::Time(time_ms) => {
-                let runs = runs_until_time(&chains, time_ms)?;
-                check_clock_order(&chains, &runs[runs.len() - 1], now_ms())?;
-                runs
-            }
-            Moment::BeforeOffset(offset) => runs_before_offset(&chains, offset)?,
-        };
-        let end_offset = match moment {
-            Moment::BeforeOffset(offset) => offset,
-            _ => runs[runs.len() - 1].end_offset,
-        };
-        self.plan_runs(runs, end_offset)
+        let mut chains = self.selected_chains(chain)?;
+        chains.reverse();
+        let selection = select(&chains, moment, now_ms())?;
+        try_each_source(0..selection.sources.len(), |index| {
+            Ok(RestorePlan {
+                fallbacks: selection.sources[index + 1..].to_vec(),
+                warnings: selection.warnings.clone(),
+                ..self.plan_runs(selection.sources[index], selection.end_offset)?
+            })
+        })
     }
 
     /// Returns the chain with the number `wanted`, or all chains, newest first.
@@ -126,131 +123,44 @@ impl Catalog {
                 Ok(())
             })?;
         }
+        self.include_expiry_switch(&mut metadata, last, Offset(end_offset))?;
         Ok(RestorePlan {
-            root: &self.root,
+            catalog: self,
             runs,
+            fallbacks: Vec::new(),
             end_offset,
             metadata,
+            warnings: Vec::new(),
         })
     }
 
-    fn open(&self, run: &Manifest) -> Result<StoredFile, ArchiveError> {
-        StoredFile::open_linked(&self.root, &run.link())
-    }
-
-    /// Reads the settings, users and ACLs that the quorum had in `run`.
-    ///
-    /// # Errors
-    /// Fails if the file that has them is bad.
-    pub fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
-        StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
-    }
-}
-
-/// `chains` must be in order, newest first.
-fn runs_until_time<'a>(chains: &[&'a Chain], time_ms: i64) -> Result<&'a [Manifest], ArchiveError> {
-    // A bad file may be the right one, unless a run before it has already ended too late.
-    let mut doubt = None;
-    for chain in chains {
-        let has_ended = |run: &Manifest| run.ended_ms <= time_ms;
-        if chain.runs.last().is_some_and(|run| run.ended_ms >= time_ms) {
-            doubt = None;
+    /// Takes the log's settings from the run `last` or the next one, if expiry was switched on after
+    /// `metadata` was read but before `end`. The moment's keys with a TTL would else stay for ever.
+    fn include_expiry_switch(
+        &self,
+        metadata: &mut BackupMetadata,
+        last: &Manifest,
+        end: Offset,
+    ) -> Result<(), ArchiveError> {
+        let expiry_start = |of: &BackupMetadata| of.state.condition_settings?.expiry_start;
+        if expiry_start(metadata).is_some() {
+            return Ok(());
         }
-        if let Some(error) = chain.fault_error()
-            && chain.runs.last().is_none_or(|run| run.ended_ms < time_ms)
-        {
-            doubt = Some(error);
+        let mut runs = self.chains.iter().flat_map(Chain::readable_runs);
+        let next = runs.find(|run| run.chain == last.chain && run.run > last.run);
+        for run in [last].into_iter().chain(next) {
+            match self.read_metadata(run) {
+                Ok(later) if expiry_start(&later).is_some_and(|start| start < end) => {
+                    // These two must fit together.
+                    metadata.state.condition_settings = later.state.condition_settings;
+                    metadata.voters.policy = later.voters.policy;
+                    break;
+                }
+                Ok(_) | Err(ArchiveError::BadFile { .. }) => {}
+                Err(error) => return Err(error),
+            }
         }
-        if let Some(last) = chain.runs.iter().rposition(has_ended) {
-            return doubt.map_or(Ok(&chain.runs[..=last]), Err);
-        }
-    }
-    let first = chains.iter().rev().find_map(|chain| chain.runs.first());
-    Err(doubt.unwrap_or_else(|| {
-        let first = first.map_or_else(String::new, |run| format_time(run.ended_ms));
-        ArchiveError::Refused(format!(
-            "no run had ended by {}. The earliest time is {first}",
-            format_time(time_ms)
-        ))
-    }))
-}
-
-/// Refuses a run that was chosen by its time, if an earlier run has a later time. One of the two
-/// times is wrong then. A time after `now_ms` is known to be the wrong one.
-fn check_clock_order(
-    chains: &[&Chain],
-    chosen: &Manifest,
-    now_ms: i64,
-) -> Result<(), ArchiveError> {
-    let mut runs = chains.iter().flat_map(|chain| chain.runs.iter().rev());
-    let contradicts = |run: &&Manifest| {
-        (run.chain, run.run) < (chosen.chain, chosen.run)
-            && (chosen.ended_ms + 1..=now_ms).contains(&run.ended_ms)
-    };
-    let Some(earlier) = runs.find(contradicts) else {
-        return Ok(());
-    };
-    Err(ArchiveError::Refused(format!(
-        "the time is ambiguous, because the archiver's clock went back. The run of {} ends at \
-         offset {}, and a later run of {} at offset {}. Choose the moment with --before-offset",
-        format_time(earlier.ended_ms),
-        earlier.end_offset,
-        format_time(chosen.ended_ms),
-        chosen.end_offset
-    )))
-}
-
-/// Selects the oldest chain that has the offset, because a later base has later settings.
-fn runs_before_offset<'a>(
-    chains: &[&'a Chain],
-    offset: i64,
-) -> Result<&'a [Manifest], ArchiveError> {
-    let mut found = chains
-        .iter()
-        .rev()
-        .filter_map(|chain| chain.runs_before_offset(offset));
-    let Some(oldest) = found.next() else {
-        let may_have_it =
-            |chain: &&&Chain| (chain.runs.last()).is_none_or(|run| run.end_offset < offset);
-        let fault = chains
-            .iter()
-            .filter(may_have_it)
-            .find_map(|chain| chain.fault_error());
-        return Err(fault.unwrap_or_else(|| {
-            let ranges = chains.iter().rev().filter_map(|chain| {
-                let (first, last) = chain.runs.first().zip(chain.runs.last())?;
-                Some(format!("{} to {}", first.start_offset, last.end_offset))
-            });
-            let newest_run = chains.iter().find_map(|chain| chain.runs.last());
-            let advice = if newest_run.is_some_and(|run| run.end_offset < offset) {
-                "Run `quorate archive update` first"
-            } else {
-                "Choose one of those"
-            };
-            ArchiveError::Refused(format!(
-                "the archive cannot restore the state before offset {offset}, but only before the \
-                 offsets {}. {advice}",
-                Vec::from_iter(ranges).join(", ")
-            ))
-        }));
-    };
-    // A log that was rolled back later has used the offset again, even if no chain has that state.
-    let reuses_offset = |run: &&Manifest| {
-        run.chain > oldest[0].chain
-            && run.history_id == oldest[0].history_id
-            && offset <= run.end_offset
-    };
-    let last_runs = chains.iter().filter_map(|chain| chain.runs.last());
-    let mut others = found
-        .map(|runs| &runs[0])
-        .chain(last_runs.filter(reuses_offset));
-    match others.find(|other| other.timeline != oldest[0].timeline) {
-        None => Ok(oldest),
-        Some(other) => Err(ArchiveError::Refused(format!(
-            "the logs of the chains {} and {} both have offset {offset}, because the quorum was \
-             rolled back between them. Choose one with --chain",
-            oldest[0].chain, other.chain
-        ))),
+        Ok(())
     }
 }
 
@@ -282,26 +192,34 @@ impl<'a> RestorePlan<'a> {
     /// # Errors
     /// Fails if a file of the archive is bad, or the backup cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), ArchiveError> {
+        let fallbacks = self.fallbacks.iter().copied().map(Some);
+        try_each_source([None].into_iter().chain(fallbacks), |fallback| {
+            let Some(runs) = fallback else {
+                return self.write_from_own_runs(path);
+            };
+            // The settings and the users stay those of this plan.
+            let mut other = self.catalog.plan_runs(runs, self.end_offset)?;
+            other.metadata = BackupMetadata {
+                state_image: other.metadata.state_image,
+                first_readable_offset: other.metadata.first_readable_offset,
+                ..self.metadata.clone()
+            };
+            other.write_from_own_runs(path)
+        })
+    }
+
+    fn write_from_own_runs(&self, path: &Path) -> Result<(), ArchiveError> {
         let last = self.last_run();
         let mut metadata = self.metadata.clone();
         let end = Offset(self.end_offset);
-        // Retention had removed the earlier records by the moment.
-        let start = match metadata.state.state_machine {
-            Some(_) => Offset(0),
-            None => metadata.first_readable_offset,
-        };
         metadata.first_readable_offset = metadata.first_readable_offset.min(end);
+        let policy = metadata.voters.policy.unwrap_or_default();
         let mut backup = metadata.begin_backup(path, last.ended_ms)?;
         backup.set_quorum_epoch(Epoch(last.epoch));
-        let copied = StoredFile::open_each(self.root, self.runs).try_for_each(|file| {
-            file?.for_each_batch(|header, batch| {
-                let is_state = StateMachineBatch::decode(batch).is_some();
-                if is_state || start < header.end_offset() && header.end_offset() <= end {
-                    backup.add(batch)?;
-                }
-                Ok(())
-            })
-        });
+        let copied = match policy.cleanup {
+            Cleanup::Compact => self.copy_compacted(&mut backup, policy.delete_retention_ms),
+            _ => self.for_each_batch(|_, batch| Ok(backup.add(batch).map(|()| true)?)),
+        };
         match copied {
             Ok(()) => Ok(backup.finish(end).map(drop)?),
             Err(error) => {
@@ -310,29 +228,85 @@ impl<'a> RestorePlan<'a> {
             }
         }
     }
+
+    /// Copies the newest record of each key. Consumers may still need the tombstones that are
+    /// younger than `retention_ms`, so those stay.
+    fn copy_compacted(&self, backup: &mut Backup, retention_ms: i64) -> Result<(), ArchiveError> {
+        let mut last_batch_offset = Offset(0);
+        let mut superseded = SupersededRecords::find(|visit| {
+            self.for_each_batch(|header, batch| {
+                if header.is_control() {
+                    return Ok(true);
+                }
+                last_batch_offset = last_batch_offset.max(header.base_offset);
+                visit(header, batch).map_err(|error| malformed_batch_error(header, &error))
+            })
+        })?;
+        let expiry_ms = self.last_run().ended_ms.saturating_sub(retention_ms);
+        let expired = self.runs.iter().take_while(|run| run.ended_ms < expiry_ms);
+        let expired_end = Offset(expired.last().map_or(0, |run| run.end_offset));
+        // Readers wait for the last record, so it stays even as a tombstone.
+        let tombstones_from = expired_end.min(last_batch_offset);
+        let stays = |record: KeyedRecord<'_>| {
+            record.has_value || record.key.is_none() || record.offset >= tombstones_from
+        };
+        self.for_each_batch(|header, batch| {
+            if header.is_control() {
+                return Ok(backup.add(batch).map(|()| true)?);
+            }
+            let malformed = |error| malformed_batch_error(header, &error);
+            let latest = (superseded.remove_from(header, batch, stays)).map_err(malformed)?;
+            for part in batches(&latest) {
+                backup.add(&latest[part.map_err(malformed)?.1])?;
+            }
+            Ok(true)
+        })
+    }
+
+    /// Calls `visit` for each batch of the moment, until it returns `false`. The files that have
+    /// none of these batches are not read, so they may be damaged.
+    fn for_each_batch(
+        &self,
+        mut visit: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, ArchiveError>,
+    ) -> Result<(), ArchiveError> {
+        // Retention had removed the earlier records by the moment.
+        let start = match self.metadata.state.state_machine {
+            Some(_) => 0,
+            None => self.metadata.first_readable_offset.0,
+        };
+        let offsets = start + 1..=self.end_offset;
+        let is_needed = |run: &&Manifest| run.batch_bytes > 0 && start < run.end_offset;
+        let (mut wants_more, mut next_offset) = (true, Offset(0));
+        let runs = Vec::from_iter(self.runs.iter().filter(is_needed).cloned());
+        for (run, file) in runs.iter().zip(StoredFile::open_each(&self.catalog.root, &runs)) {
+            file?.for_each_batch(|header, batch| {
+                let is_state = StateMachineBatch::decode(batch).is_some();
+                if !wants_more || !is_state && !offsets.contains(&header.end_offset().0) {
+                    return Ok(());
+                }
+                if !header.is_control() {
+                    // A damaged offset shows only in the checksum at the end of its file.
+                    if header.base_offset < next_offset {
+                        let path = self.catalog.root.join(&run.path());
+                        return Err(ArchiveError::bad_file(&path, "has offsets out of order"));
+                    }
+                    next_offset = header.end_offset();
+                }
+                wants_more = visit(header, batch)?;
+                Ok(())
+            })?;
+            if !wants_more {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_is_ambiguous_only_for_a_run_that_ended_before_an_earlier_one() {
-        let now_ms = 100;
-        let run = |(run, ended_ms)| Manifest {
-            run,
-            ended_ms,
-            ..Manifest::default()
-        };
-        // The clock was far ahead in run 1, and behind in run 3.
-        let chain = Chain {
-            number: 0,
-            runs: (0..).zip([10, 9000, 30, 5, 50]).map(run).collect(),
-            later_runs: Vec::new(),
-            faults: Default::default(),
-        };
-        let is_refused = |run: &&Manifest| check_clock_order(&[&chain], run, now_ms).is_err();
-        let refused = chain.runs.iter().filter(is_refused).map(|run| run.run);
-        assert_eq!(Vec::from_iter(refused), [3]);
-    }
+fn malformed_batch_error(header: &BatchHeader, error: &BatchError) -> ArchiveError {
+    let offset = header.base_offset;
+    ArchiveError::Refused(format!(
+        "the archived batch at offset {offset} cannot be compacted: {error}. Choose a moment before \
+         it with --before-offset"
+    ))
 }

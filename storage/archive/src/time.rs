@@ -1,8 +1,8 @@
 //! Reads times as people type them, and refuses those that could mean two moments.
 
+use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, ZonedDateTime};
 use std::time::Duration;
 
 const EXAMPLES: &str =
@@ -35,12 +35,31 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// Returns a message for the user.
 pub fn parse_time(text: &str) -> Result<i64, String> {
-    parse_time_at(text, &ZonedDateTime::now())
+    parse_time_at(text, Timestamp::now(), local_zone())
 }
 
-fn parse_time_at(text: &str, now: &ZonedDateTime) -> Result<i64, String> {
-    let time = parse_any_time(text.trim(), now)?;
-    if time > now.timestamp() {
+/// Returns the local time zone, or why it is not known. The library would fall back to UTC, which
+/// shifts a restore by hours.
+fn local_zone() -> Result<TimeZone, String> {
+    TimeZone::try_system().or_else(|_| {
+        let name = std::env::var_os("TZ").unwrap_or_default();
+        match name.to_string_lossy().trim_start_matches(':') {
+            "" | "UTC" | "Etc/UTC" | "GMT" | "Etc/GMT" => Ok(TimeZone::UTC),
+            name => Err(format!(
+                "TZ names the time zone {name:?}, which is misspelled or not installed. Add the \
+                 offset from UTC to the time, as in \"2027-01-31T14:05:00+01:00\""
+            )),
+        }
+    })
+}
+
+fn parse_time_at(
+    text: &str,
+    now: Timestamp,
+    local_zone: Result<TimeZone, String>,
+) -> Result<i64, String> {
+    let time = parse_any_time(text.trim(), now, local_zone)?;
+    if time > now {
         return Err(format!(
             "that is {time}, which is in the future. Check the date and the time zone"
         ));
@@ -48,15 +67,19 @@ fn parse_time_at(text: &str, now: &ZonedDateTime) -> Result<i64, String> {
     Ok(time.as_millisecond())
 }
 
-fn parse_any_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> {
+fn parse_any_time(
+    text: &str,
+    now: Timestamp,
+    local_zone: Result<TimeZone, String>,
+) -> Result<Timestamp, String> {
     let unknown = || format!("this is no time, or it is ambiguous. {EXAMPLES}");
     let upper = text.to_ascii_uppercase();
     if upper == "NOW" {
-        return Ok(now.timestamp());
+        return Ok(now);
     }
     if upper.ends_with("AGO") {
         let before = parse_duration(&text[..text.len() - "ago".len()])?;
-        return now.timestamp().checked_sub(before).map_err(|_| unknown());
+        return now.checked_sub(before).map_err(|_| unknown());
     }
     if let Some(seconds) = text.strip_prefix('@') {
         let seconds = seconds.parse().map_err(|_| unknown())?;
@@ -70,8 +93,8 @@ fn parse_any_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> 
         .iter()
         .find_map(|zone| upper.strip_suffix(zone));
     let (civil, zone) = match in_utc {
-        Some(civil) => (civil.trim(), TimeZone::UTC),
-        None => (&*upper, now.time_zone().clone()),
+        Some(civil) => (civil.trim(), Ok(TimeZone::UTC)),
+        None => (&*upper, local_zone),
     };
     if !civil.contains(':') && civil.parse::<Date>().is_ok() {
         return Err(format!("a date alone has no time of day. {EXAMPLES}"));
@@ -89,8 +112,9 @@ fn parse_any_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> 
         ""
     };
     let time: Time = (format!("{padding}{time_of_day}").parse()).map_err(|_| unknown())?;
+    let zone = zone?;
     let date = match civil[..civil.len() - time_of_day.len()].trim_end_matches([' ', 'T']) {
-        "" => now.with_time_zone(zone.clone()).date(),
+        "" => now.to_zoned_datetime(zone.clone()).date(),
         date => date.parse().map_err(|_| unknown())?,
     };
     let local = zone.to_ambiguous_timestamp(DateTime::from_parts(date, time));
@@ -108,7 +132,7 @@ mod tests {
     fn parse(text: &str) -> Result<String, String> {
         let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let now: Timestamp = "2027-01-31T14:00:00Z".parse().unwrap();
-        parse_time_at(text, &now.to_zoned_datetime(berlin)).map(format_time)
+        parse_time_at(text, now, Ok(berlin)).map(format_time)
     }
 
     #[test]

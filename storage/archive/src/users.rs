@@ -1,9 +1,11 @@
 //! Chooses the users of a restored moment, so that a revoked login does not return.
 
-use crate::catalog::{Catalog, Chain};
+use crate::catalog::Catalog;
+use crate::chains::Chain;
 use crate::error::ArchiveError;
 use crate::manifest::Manifest;
 use crate::restore::RestorePlan;
+use crate::time::format_time;
 use quorate_storage::BackupMetadata;
 
 /// The number of differences that a refusal names.
@@ -24,28 +26,53 @@ impl Catalog {
     /// The moment never loses protection. If the quorum was opened or replaced by an open one
     /// later, the users are those of the last run that had any.
     ///
+    /// `omits_users` recognizes the metadata of a run whose login was not allowed to read the users.
+    ///
     /// # Errors
-    /// Fails if the quorum has users, and a bad file may have their newest state.
+    /// Fails if the quorum has users, and a bad file may have their newest state. Unless a chain is
+    /// chosen, also fails if only older runs have the users, because the newer ones omit them.
     pub fn use_newest_users<'a>(
         &'a self,
         plan: &mut RestorePlan<'a>,
         chosen_chain: Option<u32>,
+        omits_users: impl Fn(&BackupMetadata) -> bool,
     ) -> Result<&'a Manifest, ArchiveError> {
         let chains = self.chains_for_users(plan.last_run().chain, chosen_chain)?;
-        let runs = (chains.iter()).flat_map(|chain| chain.runs.iter().chain(&chain.later_runs));
-        let (mut users_run, mut fault) = (plan.last_run(), None);
+        let mut runs = Vec::from_iter(chains.iter().flat_map(Chain::readable_runs).rev());
+        runs.dedup_by_key(|run| run.metadata_link());
         let had_users = plan.metadata.state.access_tables.is_some();
-        for run in runs.rev() {
+        // This avoids reading every file of an archive whose login has never had the permission.
+        let never_got_users = omits_users(&plan.metadata)
+            && (self.read_metadata(&plan.runs[0])).is_ok_and(|base| omits_users(&base));
+        let (mut newest, mut omitting, mut fault) = (None, None, None);
+        for run in runs {
             match self.read_metadata(run) {
                 Ok(open) if had_users && open.state.access_tables.is_none() => {}
-                Ok(newest) => {
-                    plan.metadata.state.access_tables = newest.state.access_tables;
-                    plan.metadata.access_control_flags |= newest.access_control_flags;
-                    users_run = run;
+                Ok(metadata) if omits_users(&metadata) && !never_got_users => {
+                    omitting = omitting.or(Some((run, metadata)));
+                }
+                Ok(metadata) => {
+                    newest = Some((run, metadata));
                     break;
                 }
-                Err(error) => fault = Some(error),
+                Err(error @ ArchiveError::BadFile { .. }) => fault = Some(error),
+                Err(error) => return Err(error),
             }
+        }
+        let has_users =
+            |(_, metadata): &(_, BackupMetadata)| metadata.state.access_tables.is_some();
+        if let Some((_, metadata)) = &omitting {
+            plan.metadata.access_control_flags |= metadata.access_control_flags;
+            newest = newest.filter(has_users);
+            if let (Some((run, _)), None) = (&newest, chosen_chain) {
+                return Err(omitted_users_error(run));
+            }
+        }
+        let mut users_run = plan.last_run();
+        if let Some((run, metadata)) = newest.or(omitting) {
+            plan.metadata.state.access_tables = metadata.state.access_tables;
+            plan.metadata.access_control_flags |= metadata.access_control_flags;
+            users_run = run;
         }
         let fault = (fault.as_ref()).or_else(|| first_fault_after(chains, users_run));
         if let Some(fault) = fault.filter(|_| plan.metadata.state.access_tables.is_some()) {
@@ -74,6 +101,16 @@ impl Catalog {
         let start = chains.partition_point(|chain| chain.number < moment_chain);
         Ok(&chains[start..chains.partition_point(|chain| chain.number <= last)])
     }
+}
+
+fn omitted_users_error(last_with_users: &Manifest) -> ArchiveError {
+    ArchiveError::Refused(format!(
+        "the runs after {} lack the users and ACLs, because the archiver's login has lost ALTER on \
+         the cluster. Give it that permission and run `quorate archive update`, or pass \
+         --users-of-chain {} for the users of that time, including any that were revoked since",
+        format_time(last_with_users.ended_ms),
+        last_with_users.chain
+    ))
 }
 
 /// Returns the fault of the first bad file in `chains` that is newer than `run`, if there is one.

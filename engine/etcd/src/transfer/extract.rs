@@ -11,8 +11,8 @@ use crate::state::machine::EtcdStateMachine;
 use crate::state::store::Store;
 use clap::Args;
 use quorate_archive::{
-    Catalog, Manifest, Moment, RestorePlan, check_users_continue, first_fault_after, format_time,
-    parse_time,
+    ArchiveError, Catalog, Manifest, Moment, RestorePlan, check_users_continue, first_fault_after,
+    format_time, parse_time,
 };
 use quorate_engine::{StateMachine, replay_backup};
 use std::error::Error;
@@ -24,7 +24,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 #[derive(Args)]
 pub struct ExtractArgs {
-    /// The directory of `quorate archive update`
+    /// Directory of the archive, or s3://BUCKET/PREFIX
     archive: PathBuf,
     /// The snapshot file to create
     file: PathBuf,
@@ -41,6 +41,9 @@ pub struct ExtractArgs {
     /// Use only this chain, if a restore or a rollback has used the revision twice
     #[arg(long, value_name = "NUMBER")]
     chain: Option<u32>,
+    /// Read this earlier archive in the same place, instead of the newest one
+    #[arg(long, value_name = "ID")]
+    archive_id: Option<i64>,
     /// Keep the users and roles of that moment, including those that were removed since. The
     /// default is those of the archive's newest run
     #[arg(long)]
@@ -67,10 +70,34 @@ pub fn extract(args: &ExtractArgs) -> Result<()> {
     }
     let scratch = absolute(file).and_then(|file| tempfile::tempdir_in(file.with_file_name(".")));
     let scratch = scratch.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-    let replayer = Replayer {
-        catalog: Catalog::read(&args.archive, false)?,
-        scratch_file: scratch.path().join("backup"),
+    let (store, users) = match select_store(args, scratch.path(), false) {
+        // The search for a revision or for the users may have read more than the moment needs.
+        Err(error) if is_bad_file(&*error) => {
+            eprintln!("warning: a file is damaged, so all files are checked first");
+            select_store(args, scratch.path(), true)?
+        }
+        selected => selected?,
     };
+    write_snapshot(&store, file, &users)
+}
+
+fn is_bad_file(error: &(dyn Error + 'static)) -> bool {
+    matches!(error.downcast_ref(), Some(ArchiveError::BadFile { .. }))
+}
+
+/// Returns the store that the flags name, and a description of the time of its users.
+fn select_store(
+    args: &ExtractArgs,
+    scratch: &Path,
+    checks_content: bool,
+) -> Result<(Store, String)> {
+    let replayer = Replayer {
+        catalog: Catalog::read_by_id(&args.archive, args.archive_id, checks_content)?,
+        scratch_file: scratch.join("backup"),
+    };
+    if let Some(warning) = replayer.catalog.earlier_archives_warning() {
+        eprintln!("warning: {warning}");
+    }
     let (chain, mut store) = match args.revision {
         Some(revision) => replayer.store_at_revision(revision, args.chain)?,
         None => {
@@ -78,6 +105,9 @@ pub fn extract(args: &ExtractArgs) -> Result<()> {
                 .or(args.before_offset.map(Moment::BeforeOffset))
                 .unwrap_or(Moment::Newest);
             let plan = replayer.catalog.plan(moment, args.chain)?;
+            for warning in &plan.warnings {
+                eprintln!("warning: {warning}");
+            }
             println!("selected {}", plan.describe());
             (plan.last_run().chain, replayer.replay(&plan, i64::MAX)?)
         }
@@ -89,7 +119,7 @@ pub fn extract(args: &ExtractArgs) -> Result<()> {
         let time = format_time(run.ended_ms);
         format!("{time}. Repeat any later removal or password change")
     };
-    write_snapshot(&store, file, &users)
+    Ok((store, users))
 }
 
 fn write_snapshot(store: &Store, file: &Path, users: &str) -> Result<()> {
@@ -105,9 +135,6 @@ fn write_snapshot(store: &Store, file: &Path, users: &str) -> Result<()> {
 /// Describes what a cluster may admit with the users and roles `after`, but not with `before`.
 fn added_access(before: &Auth, after: &Auth) -> Vec<String> {
     let mut added = Vec::new();
-    if before.users().next().is_none() {
-        return added;
-    }
     if before.is_enabled && !after.is_enabled {
         added.push("no authentication".to_owned());
     }
@@ -207,7 +234,10 @@ impl Replayer {
         let chains = self.catalog.chains_for_users(moment_chain, chosen_chain)?;
         let newest = chains.iter().rfind(|chain| !chain.runs.is_empty());
         let runs = &newest.expect("a moment has been restored").runs;
-        let advice = |error| format!("cannot read the newest users: {error}. See --old-users");
+        let advice = |error: Box<dyn Error>| match is_bad_file(&*error) {
+            true => error,
+            false => format!("cannot read the newest users: {error}. See --old-users").into(),
+        };
         let auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
         if store.auth.is_enabled && !auth.is_enabled {
             let text = "authentication was on at that moment, but is off in the newest run, so \
@@ -219,6 +249,10 @@ impl Replayer {
         if chosen_chain.is_none() && auth.users().next().is_some() {
             check_users_continue(chains, |runs, base| -> Result<_> {
                 let before = self.replay_runs(runs, i64::MAX)?.auth;
+                // The first users cannot have been revoked, but may belong to another cluster.
+                if before.users().next().is_none() && runs[0].timeline == base.timeline {
+                    return Ok(Vec::new());
+                }
                 let after = self.replay_runs(slice::from_ref(base), i64::MAX)?.auth;
                 Ok(added_access(&before, &after))
             })?;

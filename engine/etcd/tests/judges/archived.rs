@@ -154,3 +154,17 @@ fn user_of_an_older_snapshot_enters_an_earlier_moment_only_by_choice() {
         assert_has(&extracted.unwrap(), "1 users");
     }
 }
+
+#[test]
+fn damaged_value_blocks_only_the_revisions_from_its_piece_on() {
+    let members = Members::new(1, "").started();
+    for value in ["intact", "damaged"] {
+        etcdctl(&members, &format!("put key {value}"));
+        update_archive(&members, "");
+    }
+    members.shell("LC_ALL=C sed -i s/damaged/DAMAGED/ archive/*/*/*.piece");
+    let extracted = members.run("extract archive moment.db --revision 2");
+    assert_has(&extracted.unwrap(), "of revision 2");
+    let refused = members.run("extract archive later.db --revision 3");
+    assert_has(&refused.unwrap_err(), ".piece is damaged");
+}

@@ -5,6 +5,7 @@ mod decision;
 mod increment;
 mod metrics;
 mod prune;
+mod moment;
 mod replacement;
 mod scratch;
 mod update;
@@ -14,7 +15,7 @@ mod verify;
 use super::args::{ArchiveCommand, MomentArgs};
 use super::error::Failure;
 use super::output::print_lines;
-use quorate_archive::Catalog;
+use moment::{plan_moment, read_catalog};
 use std::path::Path;
 use users::{choose_users, describe_users};
 
@@ -46,8 +47,8 @@ fn restore(
         );
         return Err(Failure::Refused(text));
     }
-    let catalog = Catalog::read(&args.dir, false)?;
-    let mut plan = catalog.plan(args.moment(), args.chain)?;
+    let catalog = read_catalog(args)?;
+    let mut plan = plan_moment(&catalog, args)?;
     let users_run = (!has_old_users).then(|| choose_users(&catalog, &mut plan, users_chain));
     let users_run = users_run.transpose()?;
     plan.write(file)?;

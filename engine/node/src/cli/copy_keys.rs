@@ -1,14 +1,18 @@
-//! `quorate copy-keys`, which brings back deleted keys from a scratch quorum.
+//! `quorate copy-keys`, which brings back deleted or overwritten keys from a scratch quorum.
+//!
+//! Each write has the condition that its key is still as the command has listed it, so a key that
+//! somebody changes meanwhile stays.
 
 use super::args::{BootstrapAddresses, CopyKeysArgs};
 use super::connect::{client_options, connect, run_client_command};
 use super::error::Failure;
 use super::output::{Output, escape_control_chars};
 use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError, Write};
+use quorate_format::TTL_HEADER;
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
-use std::collections::HashMap;
-use std::io::{Write as _, stderr};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write as _, stderr};
 use std::os::unix::ffi::OsStrExt;
 
 /// The size up to which keys share a write. A read by key loads the key's whole batch.
@@ -24,34 +28,65 @@ pub(super) fn run(args: &CopyKeysArgs) -> Result<(), Failure> {
         let source = source.options(client_options("")).connect().await?;
         let options = client_options(&args.quorum.topic);
         let target = connect(bootstrap, ListenerKind::Client, options, search).await?;
-        Ok(copy_absent_keys(args, &source, &target).await)
+        Ok(copy_keys(args, &source, &target).await)
     })?
 }
 
-async fn copy_absent_keys(
-    args: &CopyKeysArgs,
-    source: &Client,
-    target: &Client,
-) -> Result<(), Failure> {
+/// An entry of the source, with the condition under which it is written to the target.
+struct KeyCopy {
+    entry: Entry,
+    condition: Condition,
+}
+
+fn print_note(key: &[u8], note: &str) -> io::Result<()> {
+    writeln!(stderr(), "{} {note}", escape_control_chars(key))
+}
+
+async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Result<(), Failure> {
     let prefix = args.prefix.as_bytes();
     let present = target.list(prefix).await?.entries.into_iter();
-    let present = HashMap::<_, _>::from_iter(present.map(|entry| (entry.key, entry.value)));
+    let mut present = BTreeMap::from_iter(present.map(|entry| (entry.key.clone(), entry)));
     let entries = source.list(prefix).await?.entries;
     let source_count = entries.len();
-    let mut absent = Vec::new();
+    let is_wrong_put = |entry: &Entry| {
+        (args.undo_puts.as_ref()).is_some_and(|offsets| offsets.contains(&entry.offset))
+    };
+    let mut copies = Vec::new();
     for entry in entries {
-        let value = present.get(&entry.key);
-        if value == Some(&entry.value) || source.is_key_of_lock(&entry).await? {
+        let current = present.remove(&entry.key);
+        let is_same = |current: &Entry| current.value == entry.value && !is_wrong_put(current);
+        if current.as_ref().is_some_and(is_same) || source.is_key_of_lock(&entry).await? {
             continue;
         }
-        if value.is_some() {
-            let key = escape_control_chars(&entry.key);
-            writeln!(stderr(), "{key} exists with another value, which stays")?;
-        } else {
-            absent.push(entry);
-        }
+        let condition = match current {
+            None if args.undo_puts.is_none() => Condition::Absent,
+            None => continue,
+            Some(current) if !is_wrong_put(&current) => {
+                print_note(&entry.key, "exists with another value, which stays")?;
+                continue;
+            }
+            Some(current) if entry.offset >= current.offset => {
+                let note = "stays, because the source has that put too. Serve an earlier moment";
+                print_note(&entry.key, note)?;
+                continue;
+            }
+            Some(current) => current.unchanged(),
+        };
+        copies.push(KeyCopy { entry, condition });
     }
-    let count = absent.len();
+    for created in present.values().filter(|entry| is_wrong_put(entry)) {
+        let note = format!(
+            "stays, because the source lacks it. To remove it, use `quorate delete` with \
+             --if-offset {}",
+            created.offset
+        );
+        print_note(&created.key, &note)?;
+    }
+    remove_expiring_keys(source, &mut copies).await?;
+    let state = match args.undo_puts {
+        Some(_) => "were last written by those puts",
+        None => "are absent",
+    };
     let action = if args.dry_run {
         "A dry run copies nothing"
     } else {
@@ -59,41 +94,80 @@ async fn copy_absent_keys(
     };
     writeln!(
         stderr(),
-        "{count} of the source's {source_count} keys with this prefix are absent. {action}"
+        "{} of the source's {source_count} keys with this prefix {state}. {action}",
+        copies.len()
     )?;
+    write_and_print(args, target, &copies).await
+}
+
+/// Removes the keys with a TTL from `copies`. Nobody would renew such a copy, and without its TTL it
+/// would stay for ever. A listing has no headers, so this reads the source's records.
+async fn remove_expiring_keys(source: &Client, copies: &mut Vec<KeyCopy>) -> Result<(), Failure> {
+    let mut offsets = BTreeSet::from_iter(copies.iter().map(|copy| copy.entry.offset));
+    let Some((&first, &last)) = offsets.first().zip(offsets.last()) else {
+        return Ok(());
+    };
+    let mut expiring = BTreeSet::new();
+    let mut records = source.records(first).await?;
+    while records.position() <= last
+        && let Some(record) = records.next().await.transpose()?
+    {
+        let has_ttl = record.headers.iter().any(|(name, _)| name == TTL_HEADER);
+        if offsets.remove(&record.offset) && has_ttl {
+            expiring.insert(record.offset);
+        }
+    }
+    for copy in std::mem::take(copies) {
+        let Entry { key, offset, .. } = &copy.entry;
+        if expiring.contains(offset) {
+            print_note(key, "has a TTL, so it is not copied")?;
+        } else if offsets.contains(offset) {
+            print_note(key, "has just changed in the source, so it is not copied")?;
+        } else {
+            copies.push(copy);
+        }
+    }
+    Ok(())
+}
+
+async fn write_and_print(
+    args: &CopyKeysArgs,
+    target: &Client,
+    mut rest: &[KeyCopy],
+) -> Result<(), Failure> {
     let mut out = Output::new();
-    let mut rest = &absent[..];
     while !rest.is_empty() {
         let mut bytes = 0;
-        let fits = |entry: &&Entry| {
-            bytes += entry.key.len() + entry.value.len();
+        let fits = |copy: &&KeyCopy| {
+            bytes += copy.entry.key.len() + copy.entry.value.len();
             bytes <= WRITE_BYTES_MAX
         };
         let count = rest.iter().take_while(fits).count().max(1);
-        let mut entries = Vec::from_iter(&rest[..count]);
+        let mut copies = Vec::from_iter(&rest[..count]);
         rest = &rest[count..];
         if !args.dry_run {
-            create_keys(target, &mut entries).await?;
+            write_unchanged_keys(target, &mut copies).await?;
         }
-        for entry in entries {
-            out.write_bytes_line(&[&entry.key])?;
+        for copy in copies {
+            out.write_bytes_line(&[&copy.entry.key])?;
         }
         out.flush()?;
     }
     Ok(())
 }
 
-/// Stores `entries`, and removes those from them whose keys somebody else has created meanwhile.
-async fn create_keys(target: &Client, entries: &mut Vec<&Entry>) -> Result<(), KeyError> {
-    while !entries.is_empty() {
-        let create =
-            |entry: &&Entry| Write::put(&entry.key, &entry.value).only_if(Condition::Absent);
-        match target
-            .write(&Vec::from_iter(entries.iter().map(create)))
-            .await
-        {
-            Err(KeyError::ConditionFailed(failed)) => drop(entries.remove(failed.record as usize)),
-            written => return written.map(drop),
+/// Stores `copies`, and removes those from them whose keys somebody else has changed meanwhile.
+async fn write_unchanged_keys(target: &Client, copies: &mut Vec<&KeyCopy>) -> Result<(), Failure> {
+    while !copies.is_empty() {
+        let put = |copy: &&KeyCopy| {
+            Write::put(&copy.entry.key, &copy.entry.value).only_if(copy.condition.clone())
+        };
+        match target.write(&Vec::from_iter(copies.iter().map(put))).await {
+            Err(KeyError::ConditionFailed(failed)) => {
+                let changed = copies.remove(failed.record as usize);
+                print_note(&changed.entry.key, "has just changed, so it stays")?;
+            }
+            written => return Ok(written.map(drop)?),
         }
     }
     Ok(())

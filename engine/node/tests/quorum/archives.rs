@@ -7,6 +7,7 @@ mod bucket_harness;
 mod copies;
 mod files;
 mod model;
+mod moments;
 mod undo;
 mod upkeep;
 mod users;

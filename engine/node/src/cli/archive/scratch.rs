@@ -1,14 +1,16 @@
-//! `quorate archive open`, which serves one moment of an archive from a quorum of one voter.
+//! `quorate archive open`, which serves one moment of an archive from a single, read-only voter.
 //!
 //! The voter takes free loopback ports, because clients would follow a restored quorum at their old
 //! addresses. Every user of the machine can reach those ports. So the data of a secured quorum is
 //! served only to a certificate that is made for this process, in a private directory.
 
+use super::moment::{plan_moment, read_catalog};
+use super::users::omits_users;
 use crate::cli::args::MomentArgs;
 use crate::cli::connect::unix_ms;
 use crate::cli::error::{CliError, Failure};
 use crate::cli::output::Output;
-use quorate_archive::{Catalog, RestorePlan};
+use quorate_archive::RestorePlan;
 use quorate_config::sources::Sources;
 use quorate_dev::certs::Authority;
 use quorate_engine::start::restore::restore_if_needed;
@@ -23,11 +25,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 const SOURCE_NAME: &str = "the scratch quorum";
-const CERTIFICATE_DAYS: u64 = 30;
+/// A node warns of a certificate that has less than 30 days left.
+const CERTIFICATE_DAYS: u64 = 90;
 
 pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
-    let catalog = Catalog::read(&args.dir, false)?;
-    let mut plan = catalog.plan(args.moment(), args.chain)?;
+    let catalog = read_catalog(args)?;
+    let mut plan = plan_moment(&catalog, args)?;
     if plan.metadata.state.state_machine.is_some() {
         return Err(Failure::Refused(
             "the archive belongs to a state machine, which only its own program can run. Use \
@@ -36,7 +39,9 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         ));
     }
     let mut is_secured = remove_access_control(&mut plan);
-    is_secured |= catalog.use_newest_users(&mut plan, None).is_err();
+    is_secured |= catalog
+        .use_newest_users(&mut plan, None, omits_users)
+        .is_err();
     is_secured |= remove_access_control(&mut plan);
     // Retention would go on removing the records that the operator has come for.
     if let Some(policy) = &mut plan.metadata.voters.policy

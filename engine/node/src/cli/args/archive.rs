@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use quorate_archive::{Moment, parse_duration, parse_time};
 use quorate_raft::Offset;
 use std::ffi::OsString;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -66,9 +67,9 @@ Examples:
     },
     /// Serve one moment of an archive from a scratch quorum, until Ctrl-C
     #[command(after_help = "\
-The quorum has one voter on free loopback ports, and its data is deleted when it stops. If the
-archived quorum is secured, the scratch quorum admits only the certificate in the settings file that
-the command prints. Set TMPDIR to a disk with twice the space of a backup.
+The quorum has one read-only voter on free loopback ports, and its data is deleted when it stops. If
+the archived quorum is secured, the scratch quorum admits only the certificate in the settings file
+that the command prints. Set TMPDIR to a disk with twice the space of a backup.
 
 Example:
   quorate archive open /var/backups/quorate --before-offset 4711")]
@@ -121,7 +122,7 @@ pub(in crate::cli) struct UpdateArgs {
 /// One moment of an archive.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct MomentArgs {
-    /// Directory of the archive
+    /// Directory of the archive, or s3://BUCKET/PREFIX
     pub dir: PathBuf,
     /// Select the last run that had ended by this time, such as '2027-01-31 14:05' or '10m ago'
     #[arg(long, value_parser = parse_time, conflicts_with = "before_offset")]
@@ -132,6 +133,9 @@ pub(in crate::cli) struct MomentArgs {
     /// Use only this chain, if a rollback has used the offset twice
     #[arg(long, value_name = "NUMBER")]
     pub chain: Option<u32>,
+    /// Read this earlier archive in the same place, instead of the newest one
+    #[arg(long, value_name = "ID")]
+    pub archive_id: Option<i64>,
 }
 
 impl MomentArgs {
@@ -146,11 +150,13 @@ impl MomentArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command prints each key that it has copied. It overwrites no key, and leaves out the keys of
-locks and registrations. The records get new offsets, and none of their old headers.
+The command prints each key that it has copied. Without --undo-puts, it copies only absent keys. It
+leaves out the keys of locks and registrations, and keys with a TTL. The records get new offsets,
+and none of their old headers.
 
-Example:
-  quorate copy-keys jobs/ --from 127.0.0.1:40123 --bootstrap-server one.example:9092")]
+Examples:
+  quorate copy-keys jobs/ --from 127.0.0.1:40123 --bootstrap-server one.example:9092
+  quorate copy-keys jobs/ --from 127.0.0.1:40123 --undo-puts 4711-4720")]
 pub(in crate::cli) struct CopyKeysArgs {
     /// Prefix of the keys to copy
     pub prefix: OsString,
@@ -160,9 +166,20 @@ pub(in crate::cli) struct CopyKeysArgs {
     /// File with the TLS and login settings for that quorum
     #[arg(long, value_name = "FILE")]
     pub from_config: Option<PathBuf>,
+    /// Copy only the keys whose newest record has one of these offsets, and overwrite them
+    #[arg(long, value_name = "OFFSET[-LAST]", value_parser = parse_offset_range)]
+    pub undo_puts: Option<RangeInclusive<Offset>>,
     /// Print the keys without copying them
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
     pub quorum: Quorum,
+}
+
+fn parse_offset_range(text: &str) -> Result<RangeInclusive<Offset>, &'static str> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (parse_offset(first), parse_offset(last)) {
+        (Ok(first), Ok(last)) if first <= last => Ok(first..=last),
+        _ => Err("write one offset, or the first and the last one, such as 4711-4720"),
+    }
 }

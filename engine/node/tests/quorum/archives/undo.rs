@@ -2,7 +2,11 @@
 
 use super::users::voter_with_users;
 use super::{Archive, copy_tree, single_voter};
-use crate::common::{QUORATE, Started, TestResult, WAIT_TIMEOUT, quorate, s};
+use crate::common::keys::{client_of, set_policy};
+use crate::common::{QUORATE, Started, TestResult, WAIT_TIMEOUT, fixed_voter, quorate, run, s};
+use quorate_client::Client;
+use quorate_format::{BatchBuilder, NewRecord, TTL_HEADER};
+use quorate_raft::{Epoch, Offset};
 use quorate_testbed::Process;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -60,6 +64,106 @@ async fn deleted_keys_come_back_without_locks_and_without_overwriting_newer_ones
     rustix::process::kill_process(pid, Signal::INT)?;
     assert!(scratch.wait()?.success());
     assert_eq!(fs::read_dir(archive.scratch.path())?.count(), 1);
+    Ok(())
+}
+
+#[test]
+fn wrong_puts_are_undone_unless_their_keys_have_changed_again() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    for key in ["a", "b", "c", "gone"] {
+        nodes.put(&format!("jobs/{key}"), "old");
+    }
+    let put_wrongly = |key| nodes.until_done(&["put", key, "wrong"]).trim().to_owned();
+    let [first, _, _, last] = ["jobs/a", "jobs/b", "jobs/new", "jobs/c"].map(put_wrongly);
+    nodes.put("jobs/b", "repaired");
+    nodes.until_done(&["delete", "jobs/gone"]);
+    archive.update_from(&nodes, &[]);
+
+    let undo = format!("--undo-puts={first}-{last}");
+    let copy_from_before = |offset: &str| -> TestResult<_> {
+        let (_scratch, opened) = open(&archive, &["--before-offset", offset])?;
+        let from = opened["bootstrap_server"].as_str().expect("an address");
+        Ok(nodes.run_client(&["copy-keys", "jobs/", "--from", from, &undo]))
+    };
+    let too_late = copy_from_before(&last)?;
+    assert!(too_late.stderr.contains("jobs/a stays"), "{too_late:?}");
+    assert_eq!(too_late.stdout, "jobs/c\n");
+    let undone = copy_from_before(&first)?;
+    assert!(undone.stderr.contains("jobs/new stays"), "{undone:?}");
+    assert_eq!(undone.stdout, "jobs/a\n");
+    let values = ["a", "b", "c", "new"].map(|key| nodes.get(&format!("jobs/{key}")));
+    assert_eq!(values, ["old", "repaired", "old", "wrong"]);
+    assert!(!nodes.run_client(&["get", "jobs/gone"]).status.success());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scratch_quorum_refuses_appends_but_stores_the_offsets_of_groups() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&nodes, &[]);
+    nodes.put("newer", "");
+    let (_scratch, opened) = open(&archive, &[])?;
+    let address = opened["bootstrap_server"].as_str().expect("an address");
+    let (live, scratch) = (nodes.client(1), format!("--bootstrap-server={address}"));
+    for words in [&["copy-keys", "", "--from", &live][..], &["append"]] {
+        let refused = quorate(&[words, &[&scratch]].concat(), "line\n", WAIT_TIMEOUT);
+        assert!(
+            !refused.status.success() && refused.stderr.contains("read-only"),
+            "{refused:?}"
+        );
+    }
+    let mut client = quorate_client::connect(address).await?;
+    let entries = client.list("").await?.entries;
+    assert_eq!(entries.len(), 1);
+    client.commit_offset("readers", entries[0].offset).await?;
+    assert_eq!(client.committed_offsets().await?.len(), 1);
+    Ok(())
+}
+
+/// Writes `key` with a TTL header, and returns its offset.
+async fn put_with_ttl(client: &Client, key: &str, ttl_ms: &str) -> TestResult<i64> {
+    let mut batch = BatchBuilder::new(Offset(0), Epoch(0));
+    batch.push(NewRecord {
+        key: Some(key.as_bytes()),
+        value: Some(b"alive"),
+        headers: &[(TTL_HEADER, Some(ttl_ms.as_bytes()))],
+        ..NewRecord::default()
+    });
+    Ok(client.append(batch.build().into()).await?.0)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_with_a_ttl_is_never_copied_and_expires_only_after_a_real_restore() -> TestResult {
+    // Unlike `quorate start`, such a quorum begins without expiry.
+    let (voter, archive) = (fixed_voter().start()?, Archive::new());
+    run(voter.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
+    set_policy(&voter, &["cleanup.policy=compact", "conditions=on"]).expect_success();
+    archive.update(&voter, &[]).expect_success();
+    set_policy(&voter, &["expiry=on"]).expect_success();
+    let client = client_of(&voter).await?;
+    client.put("jobs/plain", "").await?;
+    let end = put_with_ttl(&client, "jobs/worker", "100").await? + 1;
+    client.put("jobs/later", "").await?;
+    archive.update(&voter, &[]).expect_success();
+
+    // The moment lies within the run that has the switch.
+    let moment = format!("--before-offset={end}");
+    let (_scratch, opened) = open(&archive, &[&moment])?;
+    let from = opened["bootstrap_server"].as_str().expect("an address");
+    assert_eq!(archive.restored(&[&moment]).1.len(), 2);
+    let mut restored = Started::new(1)?;
+    restored.start_new(1, &["--from", &archive.backup]);
+    restored.wait_for("the expiry of the key", || {
+        (!restored.until_done(&["list", "jobs/"]).contains("worker")).then_some(())
+    });
+
+    restored.until_done(&["delete", "jobs/plain"]);
+    let copied = restored.run_client(&["copy-keys", "jobs/", "--from", from]);
+    assert!(
+        copied.stderr.contains("jobs/worker has a TTL"),
+        "{copied:?}"
+    );
+    assert_eq!(copied.stdout, "jobs/plain\n");
     Ok(())
 }
 

@@ -1,8 +1,9 @@
 //! Checks which users a moment gets if the quorum was restored, rolled back or copied after it.
 
 use super::copies::{copy_elsewhere, wait_for_new_address};
-use super::{Archive, copy_tree};
+use super::{Archive, copy_tree, single_voter};
 use crate::common::{Started, TestResult, WAIT_TIMEOUT, quorate};
+use crate::quorum::restoring::SMALL;
 use rustix::process::Signal;
 use std::fs;
 
@@ -160,5 +161,83 @@ fn user_that_comes_with_a_move_enters_an_earlier_moment_only_by_choice() -> Test
     let users = |flag| users_of_first_chain(&archive, &[flag]);
     assert_eq!(users("--users-of-chain=1"), ["alice"]);
     assert_eq!(users("--users-of-chain=2"), ["alice", "mallory"]);
+    Ok(())
+}
+
+#[test]
+fn users_of_a_foreign_backup_enter_an_unsecured_moment_only_by_choice() -> TestResult {
+    let (mut nodes, archive, foreign) = (single_voter()?, Archive::new(), Archive::new());
+    voter_with_users(&["mallory"])?.until_done(&["snapshot", "save", &foreign.backup]);
+    archive.update_from(&nodes, &[]);
+    restore_in_place(&mut nodes, &foreign.backup)?;
+    archive.update_from(&nodes, &[]);
+
+    let refused = archive.restore(&["--chain=1"]);
+    assert!(refused.stderr.contains("--users-of-chain 1"), "{refused:?}");
+    assert!(users_of_first_chain(&archive, &["--users-of-chain=1"]).is_empty());
+    Ok(())
+}
+
+#[test]
+fn runs_that_may_not_read_the_users_do_not_hide_those_of_earlier_runs() -> TestResult {
+    let (mut nodes, archive) = (voter_with_users(&["alice", "mallory"])?, Archive::new());
+    for rule in ["READ,DESCRIBE_CONFIGS topic", "DESCRIBE cluster"] {
+        nodes.until_done(&["acl", "add", &format!("allow {rule} * User:ANONYMOUS")]);
+    }
+    archive.update_from(&nodes, &[]);
+    let moment = format!("--before-offset={}", archive.restored(&[]).0);
+    nodes.until_done(&["user", "remove", "mallory"]);
+    archive.update_from(&nodes, &[]);
+    nodes.stop(1);
+    nodes.start_with(
+        1,
+        &[WITH_ACLS[0], "--set=super.users=User:admin", WITHOUT_LOGINS],
+    );
+    archive.update_from(&nodes, &[]);
+
+    for flags in [&[moment.as_str()][..], &[]] {
+        let refusal = archive.restore(flags).stderr;
+        let (_, advice) = refusal.split_once("--users-of-chain ").expect("a refusal");
+        let choice = format!("--users-of-chain={}", &advice[..1]);
+        assert_eq!(
+            users_of_first_chain(&archive, &[flags, &[&choice]].concat()),
+            ["alice"]
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn change_around_an_election_and_a_compaction_needs_a_choice_only_if_it_undoes_a_revocation()
+-> TestResult {
+    const RULE: &str = "allow READ topic * User:alice";
+    let (mut nodes, archive) = (voter_with_users(&["alice"])?, Archive::new());
+    nodes.until_done(&["quorum", "policy", "--set=cleanup.policy=compact"]);
+    for action in ["add", "remove"] {
+        nodes.until_done(&["acl", action, RULE]);
+        archive.update_from(&nodes, &[]);
+    }
+    let small = Vec::from_iter(SMALL.lines().map(|setting| format!("--set={setting}")));
+    let mut flags = [&WITH_ACLS[..], &[WITHOUT_LOGINS]].concat();
+    flags.extend(small.iter().map(String::as_str));
+    let restart_and_compact = |nodes: &mut Started| {
+        nodes.stop(1);
+        nodes.start_with(1, &flags);
+        for _ in 0..12 {
+            nodes.put("padding", &"x".repeat(20_000));
+        }
+        nodes.wait_for("a compaction", || {
+            (nodes.until_done(&["tail"]).matches(": padding").count() < 6).then_some(())
+        });
+        assert!(archive.update_from(nodes, &[]).contains("new base"));
+    };
+    add_user(&nodes, "alice");
+    restart_and_compact(&mut nodes);
+    assert_eq!(users_of_first_chain(&archive, &[]), ["alice"]);
+
+    nodes.until_done(&["acl", "add", RULE]);
+    restart_and_compact(&mut nodes);
+    let refused = archive.restore(&["--chain=1"]);
+    assert!(refused.stderr.contains("before: the rule"), "{refused:?}");
     Ok(())
 }
