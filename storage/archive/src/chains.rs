@@ -24,7 +24,7 @@ pub struct Chain {
     /// The runs from that file on whose manifests can be read.
     pub(crate) later_runs: Vec<Manifest>,
     /// The runs of each branch that can be restored, beginning with the base.
-    pub branches: Vec<Vec<Manifest>>,
+    pub(crate) branches: Vec<Vec<Manifest>>,
     /// The bad files by their paths in the archive, which sort in the order of their runs.
     pub faults: BTreeMap<String, ArchiveError>,
 }

@@ -16,15 +16,15 @@
 mod archive;
 mod bucket;
 mod catalog;
+mod chains;
 mod check;
 mod directory;
-mod chains;
 mod error;
 mod file;
 mod layout;
 mod manifest;
-mod pruning;
 mod moment;
+mod pruning;
 mod restore;
 mod store;
 #[cfg(test)]

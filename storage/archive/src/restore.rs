@@ -278,7 +278,10 @@ impl<'a> RestorePlan<'a> {
         let is_needed = |run: &&Manifest| run.batch_bytes > 0 && start < run.end_offset;
         let (mut wants_more, mut next_offset) = (true, Offset(0));
         let runs = Vec::from_iter(self.runs.iter().filter(is_needed).cloned());
-        for (run, file) in runs.iter().zip(StoredFile::open_each(&self.catalog.root, &runs)) {
+        for (run, file) in runs
+            .iter()
+            .zip(StoredFile::open_each(&self.catalog.root, &runs))
+        {
             file?.for_each_batch(|header, batch| {
                 let is_state = StateMachineBatch::decode(batch).is_some();
                 if !wants_more || !is_state && !offsets.contains(&header.end_offset().0) {

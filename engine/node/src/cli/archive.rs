@@ -4,8 +4,8 @@ mod continuity;
 mod decision;
 mod increment;
 mod metrics;
-mod prune;
 mod moment;
+mod prune;
 mod replacement;
 mod scratch;
 mod update;
@@ -23,7 +23,11 @@ pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
     match command {
         ArchiveCommand::Update(args) => Ok(update::run(args)?),
         ArchiveCommand::Prune { dir, keep, yes } => Ok(prune::run(dir, *keep, *yes)?),
-        ArchiveCommand::Verify { dir, json } => verify::run(dir, *json),
+        ArchiveCommand::Verify {
+            dir,
+            archive_id,
+            json,
+        } => verify::run(dir, *archive_id, *json),
         ArchiveCommand::Restore {
             moment,
             file,

@@ -262,7 +262,7 @@ fn archive_that_began_again_is_not_mixed_with_the_earlier_one_in_its_copy() -> T
     assert_eq!(bucket.restored(&[]).1["key"].1, "second");
     let verified = nodes.until_done(&["archive", "verify", &bucket.dir]);
     assert!(
-        verified.contains("an earlier archive: 000001"),
+        verified.contains("also has an earlier archive"),
         "{verified}"
     );
     assert!(!bucket.update_from(&nodes, &["--keep=1h"]).contains("base"));

@@ -85,8 +85,8 @@ impl<'a> ChainSummary<'a> {
     }
 }
 
-pub(super) fn run(dir: &Path, as_json: bool) -> Result<(), Failure> {
-    let catalog = Catalog::read(dir, true)?;
+pub(super) fn run(dir: &Path, archive_id: Option<i64>, as_json: bool) -> Result<(), Failure> {
+    let catalog = Catalog::read_by_id(dir, archive_id, true)?;
     let faults = catalog
         .chains
         .iter()
@@ -106,12 +106,8 @@ pub(super) fn run(dir: &Path, as_json: bool) -> Result<(), Failure> {
                 out.write_line(line)?;
             }
         }
-        if !summary.earlier_directories.is_empty() {
-            out.write_line(format!(
-                "not read, because they belong to an earlier archive: {}. To use that archive, \
-                 move these directories to a directory of their own",
-                summary.earlier_directories.join(", ")
-            ))?;
+        if let Some(warning) = catalog.earlier_archives_warning() {
+            out.write_line(warning)?;
         }
         for fault in &summary.faults {
             out.write_line(format!("bad file: {fault}"))?;

@@ -23,6 +23,9 @@ Example:
     Verify {
         /// Directory of the archive, or s3://BUCKET/PREFIX
         dir: PathBuf,
+        /// Check this earlier archive in the same place, instead of the newest one
+        #[arg(long, value_name = "ID")]
+        archive_id: Option<i64>,
         /// Print one JSON object
         #[arg(long)]
         json: bool,
