@@ -26,6 +26,8 @@ pub(crate) enum WorkerRequest {
         sent_at: Nanos,
         /// The epoch of the node that was asked.
         epoch: Epoch,
+        /// The epoch of the newest committed batch at `sent_at`.
+        committed_epoch: Epoch,
         /// Each value as it was at `sent_at`, and whether that node had to know it to be replaced.
         values: Vec<(Value, bool)>,
     },

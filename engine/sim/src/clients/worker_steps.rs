@@ -319,9 +319,11 @@ impl World {
             (value, expiries.is_replaced(&value, node_log))
         });
         let running = self.nodes[node].running_state.as_ref().expect("it runs");
+        let newest = self.checkers.committed_log.log().entries().last();
         let pending = WorkerRequest::Renewal {
             sent_at: self.now,
             epoch: running.member.replica.raft().epoch(),
+            committed_epoch: newest.map(|batch| batch.epoch).unwrap_or_default(),
             values: values.collect(),
         };
         self.send_worker_request(node, (worker, pending), (request, PRODUCE_VERSION));
@@ -424,6 +426,7 @@ impl World {
         let WorkerRequest::Renewal {
             sent_at,
             epoch,
+            committed_epoch,
             values,
         } = request
         else {
@@ -442,6 +445,12 @@ impl World {
                 .record_event(self.now, node, what, offset, sent_at / MS);
             let expiries = &mut self.checkers.expiries;
             if !is_refused {
+                if epoch < committed_epoch {
+                    return Err(Violation::State(format!(
+                        "the leader of epoch {epoch} acknowledged a renewal that was sent after a \
+                         commit in epoch {committed_epoch}"
+                    )));
+                }
                 self.extra_stats.renewals += 1;
                 self.extra_stats.renewals_under_later_leader += u64::from(epoch > value.epoch);
                 expiries.on_renewed(value.offset, sent_at, was_replaced)?;

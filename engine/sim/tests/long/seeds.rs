@@ -344,24 +344,19 @@ fn mutant_whose_replicas_serve_uncommitted_records_is_detected_by_a_reader() {
 }
 
 #[test]
-fn mutant_that_renews_on_a_deposed_leader_is_detected_by_an_early_removal() {
+fn mutant_that_renews_on_a_deposed_leader_is_detected_by_a_worker() {
     let violation = |seed, renews_unconfirmed| {
         let mode = RunMode {
             renews_unconfirmed,
             ..WriteGroupHoldMode::On.into()
         };
-        let mut scenario = Scenario::of(seed);
-        for planned in scenario.faults.iter_mut().step_by(2) {
-            planned.fault = Fault::CutOffLeader;
-        }
-        run_with_group_hold_mode(scenario, mode, false).0.violation
+        let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
+        outcome.violation
     };
-    let is_early = |seed: &u64| {
-        let found = violation(*seed, true);
-        matches!(found, Some(Violation::State(what)) if what.contains("removed too early"))
-    };
-    let seed = (0..20).find(is_early).expect("the mutant was not found");
-    println!("DeposedLeaderRenews: seed {seed}");
+    let found = (0..10).find_map(|seed| Some((seed, violation(seed, true)?)));
+    let (seed, found) = found.expect("the mutant was not found");
+    let is_expected = matches!(&found, Violation::State(what) if what.contains("renew"));
+    assert!(is_expected, "seed {seed}: {found}");
     assert_eq!(violation(seed, false), None, "seed {seed}");
 }
 
