@@ -36,7 +36,8 @@ fn run() -> Result<(), Box<dyn Error>> {
     } else {
         let variables = std::env::vars_os()
             .map(|(name, value)| (name.display().to_string(), value.display().to_string()));
-        start::run(&Flags::from_args_and_env(&arguments, variables)?)
+        let flags = Flags::from_args_and_env(&arguments, variables)?;
+        start::run(&flags, transfer::archive_backup_writer(&flags)?.as_ref())
     }
 }
 

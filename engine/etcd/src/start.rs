@@ -48,6 +48,7 @@ use crate::state::machine::EtcdStateMachine;
 use copies::RecoveryAction;
 use flags::Flags;
 use layout::DataDirLayout;
+use quorate_engine::start::restore::{BackupWriter, is_restore_abandoned};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;
@@ -61,7 +62,10 @@ use tokio::task::JoinSet;
 
 const CONNECTIONS_MAX: u64 = 16_384;
 
-pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
+/// The function that writes the backup of `--from-archive`, if that flag is set.
+type ArchiveBackup<'a> = Option<&'a Arc<BackupWriter<'static>>>;
+
+pub fn run(flags: &Flags, archive: ArchiveBackup<'_>) -> Result<(), Box<dyn Error>> {
     // A blocked reader of stderr must not block the node.
     let (writer, _flushed_at_end) = tracing_appender::non_blocking::NonBlockingBuilder::default()
         .buffered_lines_limit(4096)
@@ -101,7 +105,7 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
         .thread_name("clients")
         .enable_all()
         .build()?;
-    let result = runtime.block_on(serve_with_restarts(flags));
+    let result = runtime.block_on(serve_with_restarts(flags, archive));
     runtime.shutdown_background();
     result
 }
@@ -112,7 +116,10 @@ enum ExitOrRestart {
     StartAgain,
 }
 
-async fn serve_with_restarts(flags: &Flags) -> Result<(), Box<dyn Error>> {
+async fn serve_with_restarts(
+    flags: &Flags,
+    archive: ArchiveBackup<'_>,
+) -> Result<(), Box<dyn Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let _ignored = signal(SignalKind::hangup())?;
@@ -123,7 +130,7 @@ async fn serve_with_restarts(flags: &Flags) -> Result<(), Box<dyn Error>> {
         }
     });
     let mut is_forced = flags.get_bool("force-new-cluster")? == Some(true);
-    while serve(flags, is_forced, signalled.as_mut()).await? == ExitOrRestart::StartAgain {
+    while serve(flags, archive, is_forced, signalled.as_mut()).await? == ExitOrRestart::StartAgain {
         is_forced = false;
     }
     Ok(())
@@ -131,6 +138,7 @@ async fn serve_with_restarts(flags: &Flags) -> Result<(), Box<dyn Error>> {
 
 async fn serve(
     flags: &Flags,
+    archive: ArchiveBackup<'_>,
     is_forced: bool,
     mut signalled: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<ExitOrRestart, Box<dyn Error>> {
@@ -240,7 +248,7 @@ async fn serve(
     let machine = EtcdStateMachine::default();
     let config = setup.config.clone();
     machine.lock().is_member_list_incomplete = keeps_members;
-    let node = node::start(data_dir, layout, &cluster, setup, machine.clone())?;
+    let node = node::start(data_dir, layout, &cluster, setup, archive, machine.clone())?;
     mark_directory_copies_stale(data_dir, layout, true);
     let _recorder = (layout == DataDirLayout::Nested)
         .then(|| witness::LogPositionRecorder::start(data_dir, node.durable_progress()))
@@ -305,6 +313,9 @@ async fn stop_node(
         tracing::warn!("{error}");
     }
     if let Err(error) = member.node.stop().await {
+        if is_restore_abandoned(&layout.engine_dir(data_dir)) {
+            return Ok(ExitOrRestart::StartAgain);
+        }
         // A cluster ID mismatch may be the reason why the node stopped.
         if !member.cluster_id_and_term_offset.initialized() {
             joining::log_if_cluster_mismatch(engine_config, cluster_config).await;

@@ -10,7 +10,10 @@ mod freeze;
 pub mod leases;
 mod progress;
 mod restore;
+mod start_archive;
 mod users;
+
+pub use start_archive::archive_backup_writer;
 
 use crate::api::error;
 use crate::api::messages::{Empty, StatusResponse, Upgrade};
@@ -167,7 +170,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
             (source.run_copy(async |end| export(&source, end, &to, allow_lower_revisions).await))
                 .await
         }
-        Command::Extract(args) => return extract::extract(&args),
+        Command::Extract(args) => return extract::extract(&args, &|_, _| Ok(())),
         Command::Freeze(endpoint) => freeze_cluster_writes(&endpoint).await,
         Command::Upgrade { endpoint, to } => upgrade_state_version(&endpoint, to).await,
     }?)

@@ -25,6 +25,7 @@ mod layout;
 mod manifest;
 mod moment;
 mod pruning;
+mod replaced;
 mod restore;
 mod store;
 #[cfg(test)]
@@ -41,6 +42,7 @@ pub use error::ArchiveError;
 pub use file::NewFile;
 pub use manifest::{BatchId, FileLink, LogEnd, Manifest};
 pub use moment::Moment;
+pub use replaced::ChainCheck;
 pub use restore::RestorePlan;
 pub use time::{format_time, parse_duration, parse_time};
 pub use upkeep::{SHORT_PERIOD, Upkeep};

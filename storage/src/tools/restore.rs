@@ -87,6 +87,7 @@ impl Restore<'_> {
         let has_machine = state
             .as_ref()
             .is_some_and(|one| one.state_machine.is_some());
+        let access_tables = state.as_ref().and_then(|one| one.access_tables.clone());
         // Without earlier snapshots, the time of the tombstones starts with the first compaction.
         let header = SnapshotHeader {
             last_timestamp: backup.last_timestamp_ms,
@@ -110,6 +111,10 @@ impl Restore<'_> {
                 backup.id.offset.0.cast_unsigned(),
             ),
         };
+        // Two backups of one moment of an archive differ if the users have changed between them.
+        for byte in access_tables.iter().flat_map(|tables| tables.encode()) {
+            origin_id = mix_into_hash(origin_id, byte.into());
+        }
         let copy = |header: &BatchHeader, batch: &[u8]| {
             origin_id = mix_into_hash(
                 mix_into_hash(origin_id, header.base_offset.0.cast_unsigned()),

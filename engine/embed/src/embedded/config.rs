@@ -3,10 +3,12 @@
 use super::directory::EmptyDirectoryAction;
 use super::free_port::PortReservation;
 use super::recovery::RecoveryOptions;
+use crate::start::restore::BackupWriter;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remote};
 use quorate_state::Error;
 use std::path::{Path, PathBuf, absolute};
+use std::sync::Arc;
 
 /// The source name that error messages show for keys set in code.
 const CODE_SOURCE_NAME: &str = "Config";
@@ -150,6 +152,17 @@ impl Config {
         Self {
             empty_directory_action: EmptyDirectoryAction::Restore(backup.as_ref().to_owned()),
             ..self
+        }
+    }
+
+    /// Restores the backup that `write` creates, if all initial voters are empty. Unlike with
+    /// [`restore_if_empty`](Self::restore_if_empty), a node that meets a voter with a log joins it.
+    /// If it had restored the backup by then, it stops with an error and joins at its next start.
+    #[doc(hidden)]
+    pub fn restore_on_demand(self, write: Arc<BackupWriter<'static>>) -> Self {
+        Self {
+            empty_directory_action: EmptyDirectoryAction::RestoreOnDemand(write),
+            ..self.found_with_all()
         }
     }
 

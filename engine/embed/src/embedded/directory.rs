@@ -3,6 +3,9 @@
 use super::recovery::{RecoveryOptions, recover};
 use super::start_error::{StartError, StartErrorCause};
 use crate::start::directory::format_if_empty;
+use crate::start::restore::{
+    BackupWriter, RestoreSource, has_unconfirmed_restore, restore_from_source,
+};
 use quorate_config::ServerConfig;
 use quorate_config::format::Meta;
 use quorate_config::meta_properties::{DIVERGENCE_MARKER_FILE, write_durably};
@@ -11,13 +14,16 @@ use quorate_storage::{derived_state_in_snapshot, inspect_snapshot};
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The action to take at startup if the data directory has no log.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) enum EmptyDirectoryAction {
     Refuse,
     Format,
     Restore(PathBuf),
+    /// Restore tentatively, or format if another voter has a log.
+    RestoreOnDemand(Arc<BackupWriter<'static>>),
 }
 
 pub(super) fn prepare_data_directory(
@@ -42,11 +48,17 @@ pub(super) fn prepare_data_directory(
             dir.join(DIVERGENCE_MARKER_FILE).display()
         )));
     }
+    let was_restoring = has_unconfirmed_restore(dir);
+    let source = match if_empty {
+        EmptyDirectoryAction::RestoreOnDemand(write) => Some(RestoreSource::OnDemand(&**write)),
+        _ => None,
+    };
+    restore_from_source(config, source, Some(spec))?;
     if let Some(meta) = Meta::read(dir).map_err(StartError::other)? {
         return recovers.map_or(Ok(()), |options| recover(config, &meta, options));
     }
     let backup = match if_empty {
-        EmptyDirectoryAction::Refuse => {
+        EmptyDirectoryAction::Refuse if !was_restoring => {
             return Err(StartError {
                 message: format!(
                     "{} has no log. If this node ran before, check that its volume is mounted. A \
@@ -63,7 +75,6 @@ pub(super) fn prepare_data_directory(
                 dir.display()
             )));
         }
-        EmptyDirectoryAction::Format => None,
         EmptyDirectoryAction::Restore(_) if !config.is_voter() => {
             return Err(StartError::other(
                 "only the initial voters (Config::new) can restore a backup. A node that joins \
@@ -71,6 +82,7 @@ pub(super) fn prepare_data_directory(
             ));
         }
         EmptyDirectoryAction::Restore(path) => Some(path),
+        _ => None,
     };
     if let Some(path) = backup {
         check_backup(path, spec).map_err(StartError::other)?;

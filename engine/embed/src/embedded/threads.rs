@@ -6,6 +6,7 @@ use super::directory;
 use super::start_error::StartError;
 use crate::link::{NodeChannels, RaftLoopChannels};
 use crate::process::{Controls, Process};
+use crate::start::restore;
 use crate::start::server::{self, Purpose};
 use crate::thread_group::{self, ThreadGroup};
 use quorate_observe::metrics::{LogQueue, RaftMetrics};
@@ -60,7 +61,13 @@ pub(super) fn run_node_threads<S: StateMachine>(
             startup_promise: Some(begun),
             has_ephemeral_ports,
         };
+        let dir = config.log_dir.clone();
         let refusal = server::run_with_state_machine(config, Purpose::Production, host, Some(end));
+        if let Err(error) = &refusal
+            && restore::has_met_existing_quorum(&dir, error)
+        {
+            restore::mark_restore_abandoned(&dir).map_err(StartError::other)?;
+        }
         refusal?.map(StartError::other).map_or(Ok(()), Err)
     });
     // Report a panic in preference to the errors that it caused.

@@ -1,4 +1,4 @@
-//! Prepares the data directory for `quorate start --from BACKUP`.
+//! Prepares the data directory for a start with `--from BACKUP` or `--from-archive ARCHIVE`.
 //!
 //! The flag may stay in a unit file, so a node that has lost its disk must not replace a living
 //! quorum with an old backup. The bootstrap protocol ensures that: a quorum begins only if all
@@ -12,14 +12,18 @@
 //! A tentative log that meets an earlier restore of the same backup adopts that quorum's history
 //! id, and waits for its leader. The id is no data. The next start asks the voters again, and
 //! restores the backup afresh if none of them has a log any more.
+//!
+//! The backup from an archive is written only when a restore is due. So a node that has data, or
+//! finds a voter with a log, starts even if the archive is unreachable or has pruned the moment.
 
 use super::directory;
 use super::error::ServerError;
 use super::other_quorum::find_bootstrapped_voter;
 use super::security::security_error;
+use crate::loops::raft_loop::LoopError;
 use quorate_config::ServerConfig;
 use quorate_config::format::{FormatError, Meta, is_written_by_restore, log_file_names};
-use quorate_config::meta_properties::{FILE_NAME, sync_dir, write_durably};
+use quorate_config::meta_properties::{FILE_NAME, FROM_QUORUM, sync_dir, write_durably};
 use quorate_raft::{DirectoryId, RestoreGapState};
 use quorate_security::{load_node_client_security, remove_restore_markers};
 use quorate_state::driver::StateMachineSpec;
@@ -32,7 +36,8 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::panic::RefUnwindSafe;
+use std::path::{Path, PathBuf};
 
 /// The marker file. It holds the hash of a tentatively restored backup, or one of the words below.
 const MARKER_FILE_NAME: &str = "quorate-restoring";
@@ -41,6 +46,60 @@ const MARKER_FILE_NAME: &str = "quorate-restoring";
 const UNFINISHED_MARKER: &str = "unfinished";
 /// The running node has met a voter with a log.
 const ABANDONED_MARKER: &str = "abandoned";
+/// The directory in which a [`BackupWriter`] works, inside the data directory.
+const SCRATCH_DIR_NAME: &str = "quorate-restoring.tmp";
+
+/// A function that writes a backup to the given path. It may leave other files next to that one.
+pub type BackupWriter<'a> = dyn Fn(&Path) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'a;
+
+/// The place from which a start gets its backup.
+#[derive(Clone, Copy)]
+pub enum RestoreSource<'a> {
+    /// An existing backup file.
+    File(&'a Path),
+    /// A function that is called only if a restore is due.
+    OnDemand(&'a BackupWriter<'a>),
+}
+
+impl RestoreSource<'_> {
+    /// Returns the flag that selects this kind of source, for messages.
+    #[must_use]
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::File(_) => "--from",
+            Self::OnDemand(_) => "--from-archive",
+        }
+    }
+}
+
+/// A directory that is removed when this value is dropped.
+struct ScratchDir(PathBuf);
+
+impl ScratchDir {
+    /// Removes what a killed start has left, but does not create the directory yet.
+    fn cleared(data_dir: &Path) -> Self {
+        let path = data_dir.join(SCRATCH_DIR_NAME);
+        let _ = fs::remove_dir_all(&path);
+        Self(path)
+    }
+
+    fn write_backup(&self, write: &BackupWriter<'_>) -> Result<PathBuf, ServerError> {
+        let path = self.0.join("backup");
+        directory::create(&self.0)?;
+        write(&path).map_err(|cause| {
+            ServerError::wrap_io_error("restore the archive")(io::Error::other(format!(
+                "{cause}. The data directory is empty, and no other voter with a log responds"
+            )))
+        })?;
+        Ok(path)
+    }
+}
+
+impl Drop for ScratchDir {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
 
 /// Restores `backup` if the directory has no data and no reachable voter has a log. Also cleans up
 /// after an interrupted or abandoned restore, so each start must call this.
@@ -48,13 +107,26 @@ const ABANDONED_MARKER: &str = "abandoned";
 /// # Errors
 /// Fails if a restore is due but the backup is unusable, or if the directory cannot be changed.
 pub fn restore_if_needed(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
+    restore_from_source(config, backup.map(RestoreSource::File), None)
+}
+
+/// Acts like [`restore_if_needed`], for a node that runs the state machine `spec`, if any.
+///
+/// # Errors
+/// Fails if a restore is due but the backup is unusable, or if the directory cannot be changed.
+pub fn restore_from_source(
+    config: &ServerConfig,
+    source: Option<RestoreSource<'_>>,
+    spec: Option<&StateMachineSpec>,
+) -> Result<(), ServerError> {
     let dir = &config.log_dir;
-    if backup.is_none() && !has_unconfirmed_restore(dir) || is_log_dir(dir) {
+    if source.is_none() && !has_unconfirmed_restore(dir) || is_log_dir(dir) {
         return Ok(());
     }
     directory::refuse_etcd_data(dir)?;
     directory::create(dir)?;
     let lock = lock_dir(dir)?;
+    let scratch = ScratchDir::cleared(dir);
     let meta = Meta::read(dir).map_err(FormatError::from)?;
     let cannot_write = |source| FormatError::Io {
         operation: "prepare the restore in",
@@ -76,22 +148,27 @@ pub fn restore_if_needed(config: &ServerConfig, backup: Option<&Path>) -> Result
     };
     let marker = marker.as_deref();
     if may_have_log_data(config, meta.as_ref(), marker) {
-        if backup.is_some() {
-            tracing::info!("the data directory already has data, so the node ignores --from");
+        if let Some(source) = source {
+            let flag = source.flag();
+            tracing::info!("the data directory already has data, so the node ignores {flag}");
         }
         return Ok(remove_file(dir, MARKER_FILE_NAME).map_err(cannot_write)?);
     }
     let is_complete =
         meta.is_some() && marker.is_some_and(|state| !state.starts_with(UNFINISHED_MARKER));
     let joins = marker == Some(ABANDONED_MARKER) || has_running_quorum(config)?;
-    let Some(backup) = backup.filter(|_| !joins) else {
+    let Some(source) = source.filter(|_| !joins) else {
         if marker.is_some() && (joins || !is_complete) {
             discard_log_and_identity(config).map_err(cannot_write)?;
             remove_file(dir, MARKER_FILE_NAME).map_err(cannot_write)?;
         }
         return Ok(());
     };
-    let hash = match check_backup(backup) {
+    let backup = &match source {
+        RestoreSource::File(path) => path.to_owned(),
+        RestoreSource::OnDemand(write) => scratch.write_backup(write)?,
+    };
+    let hash = match check_backup(backup, spec) {
         Ok(hash)
             if is_complete && marker == Some(&hash) && !has_seen_established_quorum(config) =>
         {
@@ -117,11 +194,28 @@ pub fn has_unconfirmed_restore(dir: &Path) -> bool {
     dir.join(MARKER_FILE_NAME).exists()
 }
 
+/// Returns whether `error` means that the tentative restore in `dir` has met a voter with a log.
+#[must_use]
+pub fn has_met_existing_quorum(dir: &Path, error: &ServerError) -> bool {
+    matches!(error, ServerError::Loop(LoopError::WrongCluster { cluster_id, .. })
+        if cluster_id == FROM_QUORUM && has_unconfirmed_restore(dir))
+}
+
+/// Returns whether the next start discards the tentative restore in `dir`.
+#[must_use]
+pub fn is_restore_abandoned(dir: &Path) -> bool {
+    fs::read(dir.join(MARKER_FILE_NAME)).is_ok_and(|text| text == ABANDONED_MARKER.as_bytes())
+}
+
 /// Makes the next start discard the tentative restore in `dir`.
 ///
 /// # Errors
 /// Fails if the marker cannot be written.
 pub fn mark_restore_abandoned(dir: &Path) -> io::Result<()> {
+    tracing::warn!(
+        "another voter still has a log, so this node discards the restored backup and joins as an \
+         observer. That log may be newer than the backup, so keep it. See docs/backup.md"
+    );
     write_durably(dir, MARKER_FILE_NAME, ABANDONED_MARKER.as_bytes())
 }
 
@@ -181,11 +275,11 @@ fn has_running_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
 }
 
 /// Validates a backup, and returns a hash of the file.
-fn check_backup(path: &Path) -> Result<String, Box<dyn Error>> {
+fn check_backup(path: &Path, spec: Option<&StateMachineSpec>) -> Result<String, Box<dyn Error>> {
     let mut file = File::open(path)?;
     let info = inspect_snapshot(path, &mut drop)?.info;
     if let Some(state) = derived_state_in_snapshot(path, info.id.offset)? {
-        StateMachineSpec::check_log_compatibility(None, &state)?;
+        StateMachineSpec::check_log_compatibility(spec, &state)?;
     }
     let mut hasher = DefaultHasher::new();
     let mut buffer = vec![0; 1 << 20];

@@ -100,8 +100,7 @@ pub(crate) fn run_with_state_machine(
     let file_system = FileSystem::check_data_dirs(&config, takes_any)?;
     let mut admin_state = Shared::default();
     let node_security = load_security(&config, &admin_state.problems)?;
-    node_security
-        .set_unconfirmed_restore(config.security.is_secured() && is_restoring(&config, start_mode));
+    node_security.set_unconfirmed_restore(config.security.is_secured() && is_restoring(&config));
     admin_state.guard = Some(Arc::clone(&node_security));
     let flush_method = flush_probe::configured_or_stored_method(&config);
     let locks = Arc::new([
@@ -338,8 +337,6 @@ impl Node {
 }
 
 /// Returns whether the node starts with a backup that all voters must still agree on.
-fn is_restoring(config: &ServerConfig, purpose: Purpose) -> bool {
-    purpose == Purpose::Start
-        && config.bootstrap_needs_all_voters()
-        && restore::has_unconfirmed_restore(&config.log_dir)
+fn is_restoring(config: &ServerConfig) -> bool {
+    config.bootstrap_needs_all_voters() && restore::has_unconfirmed_restore(&config.log_dir)
 }

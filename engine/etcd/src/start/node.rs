@@ -6,9 +6,11 @@ use super::flags::Flags;
 use super::layout::DataDirLayout;
 use super::{directory, peer_tls, ports, problems};
 use crate::state::machine::EtcdStateMachine;
+use quorate_engine::start::restore::BackupWriter;
 use quorate_engine::{Config, Node};
 use std::error::Error;
 use std::path::Path;
+use std::sync::Arc;
 
 pub const BOOTSTRAP_SERVERS_SETTING: &str = "controller.quorum.bootstrap.servers";
 const ANY_FILE_SYSTEM_SETTING: &str = "log.dirs.any.file.system";
@@ -93,6 +95,7 @@ pub fn start(
         mut config,
         peer_tls,
     }: EngineSetup,
+    archive: Option<&Arc<BackupWriter<'static>>>,
     machine: EtcdStateMachine,
 ) -> Result<Node<EtcdStateMachine>, Box<dyn Error>> {
     let files = layout.engine_dir(dir);
@@ -101,13 +104,22 @@ pub fn start(
         config = config.set("metadata.log.dir", std::path::absolute(&files)?.display());
     }
     let backup = dir.join(directory::RESTORE_BACKUP_FILE);
-    config = match (cluster.is_first_start, backup.exists()) {
-        (true, true) => config.restore_if_empty(backup),
-        (true, false) => config.format_if_empty(),
-        (false, _) => config,
+    if archive.is_some() && cluster.is_first_start && cluster.stored_flags.joins {
+        tracing::warn!(
+            "--from-archive has no effect, because this member joins an existing cluster"
+        );
+    }
+    let archive = archive.filter(|_| !cluster.stored_flags.joins);
+    config = match (cluster.is_first_start, backup.exists(), archive) {
+        (true, true, _) => config.restore_if_empty(backup),
+        (_, _, Some(write)) => config.restore_on_demand(Arc::clone(write)),
+        (true, false, None) => config.format_if_empty(),
+        (false, _, None) => config,
     };
     layout.create(dir)?;
-    problems::record_empty_bootstrap(dir, &files, cluster)?;
+    if archive.is_none() {
+        problems::record_empty_bootstrap(dir, &files, cluster)?;
+    }
     let node = Node::start_with_typed_error(config, machine).map_err(describe_with_etcd_flags)?;
     peer_tls.save_certificate();
     if cluster.is_first_start {

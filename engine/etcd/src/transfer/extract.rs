@@ -11,8 +11,8 @@ use crate::state::machine::EtcdStateMachine;
 use crate::state::store::Store;
 use clap::Args;
 use quorate_archive::{
-    ArchiveError, Catalog, Manifest, Moment, RestorePlan, check_users_continue, first_fault_after,
-    format_time, parse_time,
+    ArchiveError, Catalog, ChainCheck, Manifest, Moment, RestorePlan, check_users_continue,
+    first_fault_after, format_time, parse_time,
 };
 use quorate_engine::{StateMachine, replay_backup};
 use std::error::Error;
@@ -59,7 +59,7 @@ struct Replayer {
     scratch_file: PathBuf,
 }
 
-pub fn extract(args: &ExtractArgs) -> Result<()> {
+pub fn extract(args: &ExtractArgs, check: ChainCheck<'_>) -> Result<()> {
     let file = &args.file;
     if file.exists() {
         return Err(format!(
@@ -70,11 +70,11 @@ pub fn extract(args: &ExtractArgs) -> Result<()> {
     }
     let scratch = absolute(file).and_then(|file| tempfile::tempdir_in(file.with_file_name(".")));
     let scratch = scratch.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-    let (store, users) = match select_store(args, scratch.path(), false) {
+    let (store, users) = match select_store(args, scratch.path(), false, check) {
         // The search for a revision or for the users may have read more than the moment needs.
         Err(error) if is_bad_file(&*error) => {
             eprintln!("warning: a file is damaged, so all files are checked first");
-            select_store(args, scratch.path(), true)?
+            select_store(args, scratch.path(), true, check)?
         }
         selected => selected?,
     };
@@ -90,6 +90,7 @@ fn select_store(
     args: &ExtractArgs,
     scratch: &Path,
     checks_content: bool,
+    check: ChainCheck<'_>,
 ) -> Result<(Store, String)> {
     let replayer = Replayer {
         catalog: Catalog::read_by_id(&args.archive, args.archive_id, checks_content)?,
@@ -112,6 +113,7 @@ fn select_store(
             (plan.last_run().chain, replayer.replay(&plan, i64::MAX)?)
         }
     };
+    check(&replayer.catalog, chain)?;
     let users = if args.old_users {
         "that moment, so logins that were revoked since work again".to_owned()
     } else {

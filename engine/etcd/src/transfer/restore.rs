@@ -4,7 +4,7 @@
 use crate::start::directory::{
     self, COPY_DETECTION_FILE, RESTORE_BACKUP_FILE, RESTORE_IN_PROGRESS_MARKER, sync_dir,
 };
-use crate::state::backup;
+use crate::state::backup::{self, Backup};
 use crate::state::store::{GUESSED_REVISION_BUMP_RANGE, Store};
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -47,6 +47,17 @@ pub fn warn_if_over_quota(store: &Store, quota: i64) {
     }
 }
 
+/// Reads a snapshot file, and notes in its store how far the revision jumps.
+pub fn read_backup(file: &Path, bump: Option<i64>, checks_hash: bool) -> Result<Backup, String> {
+    let mut backup = File::open(file)
+        .and_then(|file| backup::read(file, checks_hash))
+        .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
+    backup.store.cluster.bump = bump
+        .or(backup.store.cluster.bump)
+        .filter(|bump| !GUESSED_REVISION_BUMP_RANGE.contains(bump));
+    Ok(backup)
+}
+
 pub fn restore(
     file: &Path,
     dir: &Path,
@@ -74,12 +85,7 @@ pub fn restore(
     directory::create_private_dir(&scratch)?;
     sync_dir(dir).map_err(unwritable)?;
     let steps = || {
-        let mut backup = File::open(file)
-            .and_then(|file| backup::read(file, checks_hash))
-            .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
-        backup.store.cluster.bump = bump
-            .or(backup.store.cluster.bump)
-            .filter(|bump| !GUESSED_REVISION_BUMP_RANGE.contains(bump));
+        let backup = read_backup(file, bump, checks_hash)?;
         (backup.write_in_engine_format(&scratch.join(RESTORE_BACKUP_FILE)))
             .and_then(|()| {
                 fs::rename(

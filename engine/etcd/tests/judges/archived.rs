@@ -5,7 +5,7 @@ use crate::common::{PROGRAM, assert_has, output};
 use crate::judges::built;
 use crate::judges::clients::etcdctl;
 use crate::judges::kubernetes::Kubernetes;
-use quorate_testbed::FailureDetection;
+use quorate_testbed::{FailureDetection, Minio};
 use serde_json::Value;
 use std::path::Path;
 
@@ -167,4 +167,47 @@ fn damaged_value_blocks_only_the_revisions_from_its_piece_on() {
     assert_has(&extracted.unwrap(), "of revision 2");
     let refused = members.run("extract archive later.db --revision 3");
     assert_has(&refused.unwrap_err(), ".piece is damaged");
+}
+
+#[test]
+fn cluster_whose_machines_are_all_lost_returns_from_a_bucket() {
+    let minio = Minio::start().unwrap();
+    let url = minio.url("etcd");
+    let quorate = Path::new(PROGRAM).with_file_name("quorate");
+    let old = Members::new(3, "").started();
+    let port = old.port(100);
+    let update = format!("archive update {url} --bootstrap-controller 127.0.0.1:{port}");
+    let granted = etcdctl(&old, "lease grant 3600");
+    let lease = granted.split(' ').nth(1).unwrap();
+    for command in [
+        "user add alice:secret",
+        "put jobs/a first",
+        &format!("put jobs/leased owner --lease {lease}"),
+        "put jobs/b second",
+        "del jobs/a",
+    ] {
+        etcdctl(&old, command);
+        let mut command = old.command(&quorate.to_string_lossy(), &update);
+        output(command.envs(minio.environment())).unwrap();
+    }
+    let keys = |members: &Members| {
+        let listed = etcdctl(members, "get jobs/ --prefix -w json");
+        serde_json::from_str::<Value>(&listed).unwrap()["kvs"].clone()
+    };
+    let old_keys = keys(&old);
+    assert_eq!(old_keys.as_array().map(Vec::len), Some(2));
+    let mut new = Members::new(3, "");
+    drop(old);
+
+    let mut extract = new.command(PROGRAM, &format!("extract {url} newest.db"));
+    output(extract.envs(minio.environment())).unwrap();
+    for member in 0..3 {
+        let restore = format!("restore newest.db --data-dir m{member}.etcd");
+        new.run(&restore).unwrap();
+    }
+    new.start_all();
+    assert_eq!(keys(&new), old_keys);
+    assert_has(&etcdctl(&new, "lease list"), lease);
+    assert_has(&etcdctl(&new, "user list"), "alice");
+    assert_has(&etcdctl(&new, "get jobs/a --rev 2"), "first");
 }

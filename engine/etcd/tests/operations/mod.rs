@@ -4,6 +4,7 @@
 mod far_member;
 mod flat_layout;
 mod floods;
+mod from_archive;
 mod full_disk;
 mod handshake;
 mod released_data;

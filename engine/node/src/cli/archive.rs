@@ -12,10 +12,11 @@ mod update;
 mod users;
 mod verify;
 
-use super::args::{ArchiveCommand, MomentArgs};
+use super::args::{ArchiveCommand, MomentArgs, StartArchiveArgs};
 use super::error::Failure;
 use super::output::print_lines;
 use moment::{plan_moment, read_catalog};
+use quorate_archive::ChainCheck;
 use std::path::Path;
 use users::{choose_users, describe_users};
 
@@ -33,9 +34,22 @@ pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
             file,
             old_users,
             users_of_chain,
-        } => restore(moment, file, *old_users, *users_of_chain),
+        } => restore(moment, file, *old_users, *users_of_chain, &|_, _| Ok(())),
         ArchiveCommand::Open { moment, json } => scratch::run(moment, *json),
     }
+}
+
+/// Writes the backup `file` for `quorate start --from-archive`.
+pub(super) fn restore_for_start(
+    args: &StartArchiveArgs,
+    archive: &Path,
+    file: &Path,
+) -> Result<(), String> {
+    let moment = args.moment_args(archive)?;
+    let check: ChainCheck<'_> =
+        &|catalog, chain| catalog.check_not_replaced(chain, args.replace_cluster.as_deref());
+    restore(&moment, file, args.old_users, args.users_of_chain, check)
+        .map_err(|failure| failure.code_and_message().1)
 }
 
 fn restore(
@@ -43,6 +57,7 @@ fn restore(
     file: &Path,
     has_old_users: bool,
     users_chain: Option<u32>,
+    check: ChainCheck<'_>,
 ) -> Result<(), Failure> {
     if file.exists() {
         let text = format!(
@@ -53,6 +68,7 @@ fn restore(
     }
     let catalog = read_catalog(args)?;
     let mut plan = plan_moment(&catalog, args)?;
+    check(&catalog, plan.last_run().chain)?;
     let users_run = (!has_old_users).then(|| choose_users(&catalog, &mut plan, users_chain));
     let users_run = users_run.transpose()?;
     plan.write(file)?;

@@ -7,6 +7,7 @@ mod quorum_address;
 mod recover;
 mod security;
 mod start;
+mod start_archive;
 
 pub(super) use archive::{ArchiveCommand, CopyKeysArgs, MomentArgs, UpdateArgs};
 pub(super) use group::{GroupCommand, OffsetResetTarget};
@@ -18,6 +19,7 @@ pub(super) use security::{
     AclCommand, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
 };
 pub(super) use start::{StartArgs, StartCommand};
+pub(super) use start_archive::StartArchiveArgs;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};

@@ -5,15 +5,15 @@
 //! value, the command fails instead of choosing one, because the overridden value might be the one
 //! that enables encryption.
 
+use super::archive;
 use super::args::{StartArgs, StartCommand};
 use super::error::Failure;
 use quorate_config::format::FormatError;
 use quorate_config::keys::{self, Key};
-use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remotes, parse_voters};
 use quorate_engine::loops::raft_loop::LoopError;
-use quorate_engine::start::restore;
+use quorate_engine::start::restore::{self, RestoreSource};
 use quorate_engine::start::server::{Purpose, ServerError};
 use quorate_host::{ProcessRestarter, run_node};
 use quorate_raft::{Endpoint, NodeId};
@@ -31,18 +31,23 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
     let has_own_listeners = args.listen.is_some() || args.config.is_none();
     let dir = config.log_dir.clone();
     let backup = command.from.as_deref().map(quorate_properties::with_home);
-    if backup.is_some() && !config.is_voter() {
-        return Err(Failure::Refused(
-            "only the nodes in --voters restore a backup. Remove --from on this node".into(),
-        ));
+    let write_backup = (command.archive.from_archive.as_deref())
+        .map(|place| move |file: &Path| archive::restore_for_start(&command.archive, place, file));
+    let source = match &write_backup {
+        Some(write) => Some(RestoreSource::OnDemand(write)),
+        None => backup.as_deref().map(RestoreSource::File),
+    };
+    if let Some(source) = source.filter(|_| !config.is_voter()) {
+        return Err(Failure::Refused(format!(
+            "only the nodes in --voters restore a backup. Remove {} on this node",
+            source.flag()
+        )));
     }
     let restart = ProcessRestarter::capture_process_state();
-    let result = restore::restore_if_needed(&config, backup.as_deref())
+    let result = restore::restore_from_source(&config, source, None)
         .and_then(|()| run_node(config, Purpose::Start));
     result.map_err(|error| match error {
-        ServerError::Loop(LoopError::WrongCluster { cluster_id, .. })
-            if cluster_id == FROM_QUORUM && restore::has_unconfirmed_restore(&dir) =>
-        {
+        error if restore::has_met_existing_quorum(&dir, &error) => {
             abandon_restore_and_restart(&dir, restart)
         }
         ServerError::Format(FormatError::OtherNode {
@@ -91,10 +96,6 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
 
 /// Abandons a tentative restore, and starts the node again. Returns only if that fails.
 fn abandon_restore_and_restart(dir: &Path, restart: ProcessRestarter) -> Failure {
-    tracing::warn!(
-        "another voter still has a log, so this node discards the restored backup and joins as an \
-         observer. That log may be newer than the backup, so keep it. See docs/backup.md"
-    );
     let error = restore::mark_restore_abandoned(dir)
         .err()
         .unwrap_or_else(|| restart.exec());

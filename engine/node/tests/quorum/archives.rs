@@ -2,9 +2,11 @@
 //!
 //! `SEED` selects other writes, faults and moments. The timing of real nodes still varies.
 
+mod at_start;
 mod bucket_faults;
 mod bucket_harness;
 mod copies;
+mod drill;
 mod files;
 mod model;
 mod moments;

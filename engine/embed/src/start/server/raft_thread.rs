@@ -195,7 +195,7 @@ impl Node {
             .bootstrap_needs_all_voters()
             .then(|| config.voters.clone());
         RaftLoop::start(parts, Some(history), guard)
-            .with_bootstrap_diagnostics(listed, is_restoring(config, self.start_mode))
+            .with_bootstrap_diagnostics(listed, is_restoring(config))
             .with_listener_problem(self.listener_problem())
             .with_speed_measurement(cpu_usage, config.prefers_fastest_leader())
     }

@@ -129,10 +129,10 @@ pub(in crate::cli) struct MomentArgs {
     pub dir: PathBuf,
     /// Select the last run that had ended by this time, such as '2027-01-31 14:05' or '10m ago'
     #[arg(long, value_parser = parse_time, conflicts_with = "before_offset")]
-    time: Option<i64>,
+    pub time: Option<i64>,
     /// Select the state before the batch that has this offset
     #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
-    before_offset: Option<Offset>,
+    pub before_offset: Option<Offset>,
     /// Use only this chain, if a rollback has used the offset twice
     #[arg(long, value_name = "NUMBER")]
     pub chain: Option<u32>,

@@ -1,6 +1,7 @@
 //! The flags of `quorate start`.
 
 use super::parse_setting;
+use super::start_archive::StartArchiveArgs;
 use clap::Args;
 use quorate_config::parse_endpoint;
 use quorate_raft::{Endpoint, NodeId};
@@ -33,6 +34,8 @@ pub(in crate::cli) struct StartCommand {
         conflicts_with = "join"
     )]
     pub from: Option<PathBuf>,
+    #[command(flatten)]
+    pub archive: StartArchiveArgs,
 }
 
 #[derive(Debug, Args)]

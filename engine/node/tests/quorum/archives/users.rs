@@ -7,13 +7,13 @@ use crate::quorum::restoring::SMALL;
 use rustix::process::Signal;
 use std::fs;
 
-const WITH_ACLS: [&str; 2] = [
+pub(super) const WITH_ACLS: [&str; 2] = [
     "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "--set=super.users=User:ANONYMOUS",
 ];
 
 /// Lets a node start although its log has users. The clients of these tests do not log in.
-const WITHOUT_LOGINS: &str = "--set=quorate.security.downgrade=true";
+pub(super) const WITHOUT_LOGINS: &str = "--set=quorate.security.downgrade=true";
 
 pub(super) fn voter_with_users(names: &[&str]) -> TestResult<Started> {
     let mut nodes = Started::new(1)?;
@@ -25,7 +25,7 @@ pub(super) fn voter_with_users(names: &[&str]) -> TestResult<Started> {
     Ok(nodes)
 }
 
-fn add_user(nodes: &Started, name: &str) {
+pub(super) fn add_user(nodes: &Started, name: &str) {
     let server = format!("--bootstrap-server={}", nodes.client(1));
     let add = ["user", "add", name, &server];
     quorate(&add, "long password\n", WAIT_TIMEOUT).expect_success();

@@ -1,0 +1,110 @@
+//! Checks that `quorate start --from-archive` restores its moment once, and never again.
+
+use super::Archive;
+use super::users::{WITH_ACLS, WITHOUT_LOGINS, add_user, voter_with_users};
+use crate::common::{Started, TestResult};
+use rustix::process::Signal;
+use std::fs;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+const ALL: [u16; 3] = [1, 2, 3];
+
+/// Returns the flags that restore the newest state which `archive` has now.
+fn flags_for_now(archive: &Archive, nodes: &Started) -> [String; 2] {
+    let now = || Some(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs());
+    let begun = now();
+    let later = nodes.wait_for("the next second", || now().filter(|_| now() > begun));
+    let place = format!("--from-archive={}", archive.dir);
+    [place, format!("--time=@{later}")]
+}
+
+fn wipe(nodes: &mut Started, ids: &[u16]) -> TestResult {
+    for &id in ids {
+        nodes.kill(id);
+        fs::remove_dir_all(nodes.dir(id))?;
+    }
+    Ok(())
+}
+
+fn start(nodes: &mut Started, ids: &[u16], flags: &[&str]) {
+    ids.iter().for_each(|id| nodes.start_with(*id, flags));
+}
+
+fn put_everywhere(nodes: &Started, color: &str) {
+    nodes.put("color", color);
+    nodes.wait_for_voters();
+    ALL.into_iter().for_each(|id| nodes.wait_for_bootstrap(id));
+}
+
+#[test]
+fn flag_that_stays_set_restores_only_once() -> TestResult {
+    let (mut nodes, archive) = (Started::new(3)?, Archive::new());
+    ALL.into_iter().for_each(|id| nodes.start_new(id, &[]));
+    nodes.put("color", "old");
+    archive.update_from(&nodes, &[]);
+    let flags = flags_for_now(&archive, &nodes);
+    let flags = flags.each_ref().map(String::as_str);
+    nodes.put("color", "wrong");
+    archive.update_from(&nodes, &[]);
+    wipe(&mut nodes, &ALL)?;
+    start(&mut nodes, &ALL, &flags);
+    assert_eq!(nodes.get("color"), "old");
+    assert!(!nodes.dir(1).join("quorate-restoring.tmp").exists());
+    put_everywhere(&nodes, "new");
+
+    // A voter that lost its disk cannot reach the others at first.
+    wipe(&mut nodes, &[1])?;
+    [2, 3].into_iter().for_each(|id| nodes.pause(id));
+    start(&mut nodes, &[1], &flags);
+    nodes.wait_for_log(1, "have restored the same backup");
+    for id in [2, 3] {
+        nodes.signal(id, Signal::CONT);
+    }
+    nodes.wait_for_log(1, "joins as an observer");
+    put_everywhere(&nodes, "new");
+    archive.update_from(&nodes, &[]);
+
+    // Voters with data need neither the archive nor a valid time.
+    let broken = ["--from-archive=missing", "--time=2999-01-01T00:00:00Z"];
+    start(&mut nodes, &ALL, &broken);
+    assert_eq!(nodes.get("color"), "new");
+
+    wipe(&mut nodes, &ALL)?;
+    let refusal = nodes.expect_refused_start(1, &flags).stderr;
+    assert!(refusal.contains("already been replaced"), "{refusal}");
+    let mut words = refusal.split(' ');
+    let consent = words.find(|word| word.starts_with("--replace-cluster="));
+    let flags = [&flags[..], &[consent.ok_or("no advice")?]].concat();
+    start(&mut nodes, &ALL, &flags);
+    assert_eq!(nodes.get("color"), "old");
+
+    // That consent does not cover the next cluster.
+    archive.update_from(&nodes, &[]);
+    let newest = flags_for_now(&archive, &nodes);
+    wipe(&mut nodes, &ALL)?;
+    let refusal = nodes.expect_refused_start(1, &flags).stderr;
+    assert!(refusal.contains("already been replaced"), "{refusal}");
+    start(&mut nodes, &ALL, &newest.each_ref().map(String::as_str));
+    assert_eq!(nodes.get("color"), "old");
+    Ok(())
+}
+
+#[test]
+fn voters_that_got_different_users_of_one_moment_begin_no_quorum() -> TestResult {
+    let (original, archive) = (voter_with_users(&["alice"])?, Archive::new());
+    archive.update_from(&original, &[]);
+    let moment = flags_for_now(&archive, &original);
+    let moment = moment.each_ref().map(String::as_str);
+    let flags = [&moment[..], &WITH_ACLS, &[WITHOUT_LOGINS]].concat();
+    let mut copy = Started::new(3)?;
+    start(&mut copy, &[1], &flags);
+    copy.wait_for_log(1, "restored the users");
+
+    add_user(&original, "bob");
+    archive.update_from(&original, &[]);
+    start(&mut copy, &[2, 3], &flags);
+    copy.wait_for_log(1, "different backups");
+    start(&mut copy, &[1], &flags);
+    assert_eq!(copy.get("key"), "value");
+    Ok(())
+}
