@@ -499,6 +499,39 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateGroupLagGrowing",instance="bad"}', value: 1}
 
+  - name: QuorateArchiveNeverWorked
+    interval: 1m
+    input_series:
+      - {series: 'quorate_archive_time_seconds{instance="bad"}', values: 0x60}
+      - {series: 'quorate_archive_time_seconds{instance="good"}', values: 0x10 660+60x50}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateArchiveNeverWorked",instance="bad"}', value: 1}
+
+  - name: QuorateArchiveGap
+    interval: 1m
+    input_series:
+      - {series: 'quorate_archive_gap_time_seconds{instance="bad"}', values: 0x10 600x50}
+      - {series: 'quorate_archive_gap_time_seconds{instance="good"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateArchiveGap",instance="bad"}', value: 1}
+
+  - name: QuorateArchiveDamaged
+    interval: 1m
+    input_series:
+      - {series: 'quorate_archive_damage_time_seconds{instance="bad"}', values: 0x10 600x50}
+      - {series: 'quorate_archive_damage_time_seconds{instance="good"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateArchiveDamaged",instance="bad"}', value: 1}
+
   - name: QuorateArchiveStopped
     interval: 1m
     input_series:

@@ -376,9 +376,37 @@ groups:
             the 1,000 groups that committed most recently. A group that has not committed for two
             days counts as abandoned.
 
+      - alert: QuorateArchiveNeverWorked
+        expr: quorate_archive_time_seconds == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: No run of the archive {{ $labels.archive }} on {{ $labels.instance }} has succeeded.
+          description: >-
+            The quorum may have no backup. See `journalctl -u quorate-archive`, and
+            docs/archive.md#run-it-every-minute.
+
+      - alert: QuorateArchiveGap
+        expr: time() - (quorate_archive_gap_time_seconds > 0) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The archive {{ $labels.archive }} on {{ $labels.instance }} has a new gap.
+          description: >-
+            Some moments of the last day cannot be restored. `quorate archive verify` names the
+            cause. See docs/archive-reference.md#chains-and-gaps.
+
+      - alert: QuorateArchiveDamaged
+        expr: time() - (quorate_archive_damage_time_seconds > 0) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The archive {{ $labels.archive }} on {{ $labels.instance }} has a bad file.
+          description: >-
+            A new chain has the newest state, but earlier moments may be lost. `quorate archive
+            verify` names the file. See docs/archive-reference.md#bad-files.
+
       - alert: QuorateArchiveStopped
         # The range remembers an archive whose machine or metrics file has vanished.
-        expr: time() - max_over_time(quorate_archive_time_seconds[1d]) > 900
+        expr: time() - (max_over_time(quorate_archive_time_seconds[1d]) > 0) > 900
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -91,6 +91,7 @@ const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
 /// `documentation.rs` checks the packages and tests that they name.
 const NOT_RUN: &[(&str, &str, &str)] = &[
     (ARCHIVE, "Continuous backup", TAKES_TIME),
+    (ARCHIVE, "Choose a bucket or a directory", TAKES_TIME),
     (ARCHIVE, "Restore the whole quorum", TAKES_TIME),
     (ARCHIVE, "Undo a wrong delete", TAKES_TIME),
     (ARCHIVE, "Undo a wrong put", TAKES_TIME),

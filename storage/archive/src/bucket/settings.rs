@@ -14,6 +14,9 @@ const RETRIES_MAX: usize = 6;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 
+const NO_CREDENTIALS: &str = "there are no credentials, and the machine has no role. Set \
+    AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The files in ~/.aws are not read";
+
 /// Returns a variable without the line break that a secret from a file often ends with. An empty
 /// variable counts as unset.
 fn variable(name: &str) -> Option<String> {
@@ -65,9 +68,7 @@ pub(super) async fn connect(bucket: &str) -> Result<AmazonS3, String> {
             "the role in AWS_ROLE_ARN gives no credentials: {}",
             explain(&error)
         )),
-        Err(_) => Err("there are no credentials, and the machine has no role. Set \
-                       AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The files in ~/.aws are not read"
-            .to_owned()),
+        Err(_) => Err(NO_CREDENTIALS.to_owned()),
     }
 }
 
