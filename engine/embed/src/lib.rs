@@ -62,3 +62,5 @@ pub use quorate_state::{
 };
 #[doc(hidden)]
 pub use quorate_storage::{DurablePosition, trim_live_copy};
+#[doc(hidden)]
+pub use start::restore::{BackupWriter, is_restore_abandoned};

@@ -48,7 +48,7 @@ use crate::state::machine::EtcdStateMachine;
 use copies::RecoveryAction;
 use flags::Flags;
 use layout::DataDirLayout;
-use quorate_engine::start::restore::{BackupWriter, is_restore_abandoned};
+use quorate_engine::{BackupWriter, is_restore_abandoned};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;

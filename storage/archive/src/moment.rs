@@ -8,8 +8,8 @@ use crate::time::format_time;
 /// How much older than the requested time a run may be without a warning.
 const AGE_WITHOUT_WARNING_MS: i64 = 5 * 60 * 1000;
 
-pub(crate) const BAD_FILE_ADVICE: &str = "Get that file from another copy of the archive, or choose \
-    another moment. `quorate archive verify` lists those that can be restored";
+pub(crate) const BAD_FILE_ADVICE: &str = "Get that file from another copy of the archive, or \
+    choose another moment. `quorate archive verify` lists those that can be restored";
 
 /// The state of the log that a restore returns to.
 #[derive(Clone, Copy, Debug)]

@@ -134,8 +134,9 @@ impl Catalog {
         })
     }
 
-    /// Takes the log's settings from the run `last` or the next one, if expiry was switched on after
-    /// `metadata` was read but before `end`. The moment's keys with a TTL would else stay for ever.
+    /// Takes the log's settings from the run `last` or the next one, if expiry was switched on
+    /// after `metadata` was read but before `end`. Otherwise the moment's keys with a TTL would
+    /// stay for ever.
     fn include_expiry_switch(
         &self,
         metadata: &mut BackupMetadata,
@@ -309,7 +310,7 @@ impl<'a> RestorePlan<'a> {
 fn malformed_batch_error(header: &BatchHeader, error: &BatchError) -> ArchiveError {
     let offset = header.base_offset;
     ArchiveError::Refused(format!(
-        "the archived batch at offset {offset} cannot be compacted: {error}. Choose a moment before \
-         it with --before-offset"
+        "the archived batch at offset {offset} cannot be compacted: {error}. Choose a moment \
+         before it with --before-offset"
     ))
 }

@@ -26,7 +26,7 @@ impl Catalog {
     /// The moment never loses protection. If the quorum was opened or replaced by an open one
     /// later, the users are those of the last run that had any.
     ///
-    /// `omits_users` recognizes the metadata of a run whose login was not allowed to read the users.
+    /// `omits_users` recognizes the metadata of a run whose login could not read the users.
     ///
     /// # Errors
     /// Fails if the quorum has users, and a bad file may have their newest state. Unless a chain is

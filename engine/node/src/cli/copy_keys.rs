@@ -100,8 +100,8 @@ async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Res
     write_and_print(args, target, &copies).await
 }
 
-/// Removes the keys with a TTL from `copies`. Nobody would renew such a copy, and without its TTL it
-/// would stay for ever. A listing has no headers, so this reads the source's records.
+/// Removes the keys with a TTL from `copies`. Nobody would renew such a copy, and without its TTL
+/// it would stay for ever. A listing has no headers, so this reads the source's records.
 async fn remove_expiring_keys(source: &Client, copies: &mut Vec<KeyCopy>) -> Result<(), Failure> {
     let mut offsets = BTreeSet::from_iter(copies.iter().map(|copy| copy.entry.offset));
     let Some((&first, &last)) = offsets.first().zip(offsets.last()) else {

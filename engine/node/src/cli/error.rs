@@ -312,7 +312,8 @@ impl From<ArchiveError> for CliError {
         if error.is_full_disk() {
             return invalid_request(format!(
                 "{error}. Enlarge the disk, or remove old chains with `quorate archive prune`. If \
-                 the archive has only one chain, move it to another disk, and a run starts a new one"
+                 the archive has only one chain, move it to another disk, so that a run starts a \
+                 new archive"
             ));
         }
         invalid_request(error.to_string())

@@ -5,7 +5,11 @@ use crate::clients::workload::Produced;
 use crate::rng::Rng;
 use crate::world::queue::Nanos;
 use quorate_raft::{Epoch, Offset};
+use quorate_replica::client_service::Lane;
 use std::collections::BTreeMap;
+
+/// The client loop that serves the workers, with one connection per request.
+pub(crate) const WORKER_CLIENT_LOOP: Lane = Lane::Loop(4);
 
 #[derive(Debug, Default)]
 pub(crate) struct Worker {

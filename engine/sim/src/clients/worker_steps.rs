@@ -12,7 +12,7 @@
 use crate::checkers::expiry::{Cause, EXPIRY_DELAY_MAX, KeyChange, Lifetime, Value, WorkerKey};
 use crate::checkers::{Entry, Violation};
 use crate::clients::change::OperatorChange;
-use crate::clients::fleet::{Worker, WorkerRequest};
+use crate::clients::fleet::{WORKER_CLIENT_LOOP, Worker, WorkerRequest};
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::clients::workload::Produced;
 use crate::faults::plan::Phase;
@@ -25,15 +25,11 @@ use crate::world::{Event, World};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, Condition, NewRecord, TTL_HEADER};
 use quorate_raft::{ErrorCode, Offset, Role};
-use quorate_replica::client_service::Lane;
 use quorate_replica::replica::InjectedCleanupBug;
 use quorate_wire::fetch::FetchPartitionResponse;
 use quorate_wire::produce::ProducePartitionResponse;
 use quorate_wire::renewal::{RenewalRequest, RenewedKey};
 use quorate_wire::{ApiRequest, ApiResponse, Uuid};
-
-/// The client loop that serves the workers, with one connection per request.
-pub(crate) const WORKER_CLIENT_LOOP: Lane = Lane::Loop(4);
 
 const WORKER_COUNT: usize = 4;
 /// The number of keys with each prefix.

@@ -3,11 +3,11 @@
 
 use crate::checkers::{OpId, Violation};
 use crate::clients::access_control::ACL_CLIENT_LOOP;
+use crate::clients::fleet::WORKER_CLIENT_LOOP;
 use crate::clients::key_steps::KEY_CLIENT_LOOP;
 use crate::clients::member_steps::GROUP_CLIENT_LOOP;
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::clients::slow_reader::SLOW_READER_INDEX;
-use crate::clients::worker_steps::WORKER_CLIENT_LOOP;
 use crate::clients::workload::{FetchOutcome, ProduceOutcome, Produced};
 use crate::mutant::Mutant;
 use crate::trace::EventSource;

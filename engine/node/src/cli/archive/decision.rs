@@ -97,15 +97,16 @@ mod tests {
             (RolledBack, "restored", Some(("restored", true, true))),
         ];
         for (continuity, words, expected) in table {
+            let has = |word| words.split(' ').any(|other| other == word);
             let facts = Facts {
-                is_same_history: !words.contains("restored"),
+                is_same_history: !has("restored"),
                 continuity,
-                has_batch_of_last_epoch: words.contains("batch"),
-                shares_an_address: !words.contains("moved"),
-                lacks_records: words.contains("removed"),
-                adds_access: words.contains("access"),
-                damage: words.contains("damage").then(|| "a bad file".to_owned()),
-                planned_base: words.contains("planned").then_some("--new-base"),
+                has_batch_of_last_epoch: has("batch"),
+                shares_an_address: !has("moved"),
+                lacks_records: has("removed"),
+                adds_access: has("access"),
+                damage: has("damage").then(|| "a bad file".to_owned()),
+                planned_base: has("planned").then_some("--new-base"),
             };
             let base = decide(&facts);
             assert_eq!(base.is_some(), expected.is_some(), "{facts:?}");
