@@ -133,7 +133,7 @@ mod tests {
             stores_voter_set: false,
         };
         assert_eq!(LogFormat::decode(&locked.encode()), Ok(locked));
-        let later = decode_log_identity(b"{\"version\":4,\"log_id\":\"\"}");
-        assert_eq!(later, Err(FileFormatError::Version(4)));
+        let later = decode_log_identity(b"{\"version\":5,\"log_id\":\"\"}");
+        assert_eq!(later, Err(FileFormatError::Version(5)));
     }
 }
