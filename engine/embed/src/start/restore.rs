@@ -46,8 +46,9 @@ const MARKER_FILE_NAME: &str = "quorate-restoring";
 const UNFINISHED_MARKER: &str = "unfinished";
 /// The running node has met a voter with a log.
 const ABANDONED_MARKER: &str = "abandoned";
-/// The directory in which a [`BackupWriter`] works, inside the data directory.
-const SCRATCH_DIR_NAME: &str = "quorate-restoring.tmp";
+/// The directory in which a [`BackupWriter`] works, inside the data directory. Its name must not
+/// end with `.tmp`, which is the marker's name while that is written.
+const SCRATCH_DIR_NAME: &str = "quorate-restoring.dir";
 
 /// A function that writes a backup to the given path. It may leave other files next to that one.
 pub type BackupWriter<'a> = dyn Fn(&Path) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'a;
