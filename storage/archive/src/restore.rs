@@ -291,7 +291,7 @@ impl<'a> RestorePlan<'a> {
                 if !header.is_control() {
                     // A damaged offset shows only in the checksum at the end of its file.
                     if header.base_offset < next_offset {
-                        let path = self.catalog.root.join(&run.path());
+                        let path = self.catalog.root.join(run.path());
                         return Err(ArchiveError::bad_file(&path, "has offsets out of order"));
                     }
                     next_offset = header.end_offset();

@@ -202,7 +202,7 @@ fn cluster_whose_machines_are_all_lost_returns_from_a_bucket() {
     let mut extract = new.command(PROGRAM, &format!("extract {url} newest.db"));
     output(extract.envs(minio.environment())).unwrap();
     for member in 0..3 {
-        let restore = format!("restore newest.db --data-dir m{member}.etcd");
+        let restore = format!("restore newest.db --data-dir m{member}.etcd --bump-revision 0");
         new.run(&restore).unwrap();
     }
     new.start_all();

@@ -96,9 +96,10 @@ async fn compare_with_model(minio: Option<&Minio>) -> TestResult {
         let mut command = voters.client(&["archive", "update", &archive.dir]);
         command.envs(archive.environment.clone());
         let rival = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
-        pause(Duration::from_millis(
-            rng.u64(..if minio.is_some() { 200 } else { 50 }),
-        ));
+        // A run takes longer with a bucket.
+        for _ in 0..if minio.is_some() { 4 } else { 1 } {
+            pause(Duration::from_millis(rng.u64(..50)));
+        }
         let killed = (round % 8 == 7).then(|| voters.leader()).transpose()?;
         if let Some(leader) = &killed {
             voters.kill(leader.leader_id)?;
