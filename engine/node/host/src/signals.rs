@@ -51,6 +51,17 @@ pub fn end_also_as_process_1() -> io::Result<()> {
     Ok(())
 }
 
+/// Lets this process run on after SIGTERM. SIGINT still ends it.
+///
+/// # Errors
+/// Fails if the signal handlers cannot be registered.
+#[doc(hidden)]
+pub fn ignore_sigterm() -> io::Result<()> {
+    flag::register_conditional_shutdown(SIGINT, exit_code(SIGINT), Arc::new(true.into()))?;
+    USES_DEFAULT_STOP_HANDLER.store(false, Ordering::SeqCst);
+    flag::register(SIGTERM, Arc::default()).map(drop)
+}
+
 /// Whether the next SIGHUP stops the node. A closing terminal can send several, and the later ones
 /// must not cut the shutdown short.
 static STOPS_ON_HANGUP: AtomicBool = AtomicBool::new(false);

@@ -39,8 +39,8 @@ spec:
       # The next scheduled run is the retry.
       backoffLimit: 0
       # A pod that never starts would block all later runs, so the deadline deletes it. A running
-      # command is process 1 and has no signal handler, so it ignores the deadline's SIGTERM, and
-      # has the whole grace period to finish a large base. Its own timeouts end it if it stalls.
+      # command ignores the deadline's SIGTERM, and has the whole grace period to finish a large
+      # base. Its own timeouts end it if it stalls.
       activeDeadlineSeconds: 600
       template:
         metadata: {{ include "quorate-etcd.podMetadata" (list . dict) }}
@@ -64,6 +64,9 @@ spec:
                 {{- range $archive.extraArgs }}
                 - {{ include "quorate-etcd.literal" . }}
                 {{- end }}
+              # An older image would refuse the flag of this name, but ignores the variable.
+              env:
+                - {name: QUORATE_IGNORE_SIGTERM, value: "true"}
               {{- with and $archive.bucket $archive.bucketSecretName }}
               envFrom:
                 - secretRef: {name: {{ quote . }}}

@@ -14,6 +14,7 @@ use crate::cli::output::print_lines;
 use quorate_archive::{ArchiveWriter, BatchId, Head, Manifest, format_time};
 use quorate_client::Client;
 use quorate_format::{BatchHeader, StateMachineBatch};
+use quorate_host::signals;
 use quorate_raft::ErrorCode;
 use quorate_storage::BackupMetadata;
 use quorate_terminal::progress::Meter;
@@ -35,6 +36,9 @@ struct Run<'a> {
 }
 
 pub(super) fn run(args: &UpdateArgs) -> Result<(), CliError> {
+    if args.ignore_sigterm {
+        signals::ignore_sigterm()?;
+    }
     let updated = update(args);
     if let (Err(_), Some(path)) = (&updated, &args.metrics_file)
         && let Err(error) = metrics::write_if_unknown(path, &args.dir)

@@ -114,6 +114,9 @@ pub(in crate::cli) struct UpdateArgs {
     /// Exit with 1 after the update if this run has left a gap or found damage
     #[arg(long)]
     pub fail_on_gap: bool,
+    /// Finish the run after SIGTERM, so that a scheduler's deadline does not end a large base
+    #[arg(long, env = "QUORATE_IGNORE_SIGTERM")]
+    pub ignore_sigterm: bool,
     /// Write the times of the last success, gap and damage for Prometheus' textfile collector
     #[arg(long, value_name = "FILE")]
     pub metrics_file: Option<PathBuf>,

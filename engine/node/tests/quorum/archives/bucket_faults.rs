@@ -2,9 +2,13 @@
 
 use super::bucket_harness::{DENIED, Fate};
 use super::{Archive, single_voter};
-use crate::common::{Started, TestResult};
+use crate::common::{QUORATE, Started, TestResult};
 use quorate_testbed::Minio;
+use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
 
 fn setup() -> TestResult<(Started, Minio, Archive)> {
     let (nodes, minio) = (single_voter()?, Minio::start()?);
@@ -264,5 +268,32 @@ fn wrong_setting_gets_one_line_that_names_it_and_shows_no_secret() -> TestResult
     update(&archive, &nodes, &[]);
     archive.dir = minio.url("").replace("s3://", "s3://other-");
     assert_named(&archive, &[], "the bucket does not exist");
+    Ok(())
+}
+
+#[test]
+fn run_finishes_after_sigterm_only_if_it_was_asked_to() -> TestResult {
+    let (nodes, minio, archive) = setup()?;
+    for ignores_sigterm in [false, true] {
+        // The run waits for this store's first response, and has its signal handlers by then.
+        let store = TcpListener::bind("127.0.0.1:0")?;
+        let server = format!("--bootstrap-server={}", nodes.client(1));
+        let mut run = Command::new(QUORATE)
+            .args(["archive", "update", &archive.dir, &server])
+            .envs(minio.environment())
+            .env(
+                "AWS_ENDPOINT_URL",
+                format!("http://{}", store.local_addr()?),
+            )
+            .env("QUORATE_IGNORE_SIGTERM", ignores_sigterm.to_string())
+            .stderr(Stdio::null())
+            .spawn()?;
+        let (mut stream, _) = store.accept()?;
+        stream.read_exact(&mut [0])?;
+        kill_process(Pid::from_child(&run), Signal::TERM)?;
+        // A killed run may already have closed the connection.
+        let _ = stream.write_all(b"HTTP/1.1 403 X\r\ncontent-length: 0\r\n\r\n");
+        assert_eq!(run.wait()?.code(), ignores_sigterm.then_some(1));
+    }
     Ok(())
 }
