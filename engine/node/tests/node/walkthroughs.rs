@@ -44,7 +44,7 @@ const RUN: &[(&str, &str)] = &[
     ("README.md", "Quick start"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
-    ("docs/expiry.md", "Give a key a TTL"),
+    ("docs/expiry.md", "Give a key a time to live"),
     ("docs/expiry.md", "Switch expiry on"),
     // tests/host/secured_examples.rs runs these two.
     (DEPLOY, "Deploy a secured quorum"),

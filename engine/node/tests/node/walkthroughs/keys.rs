@@ -49,7 +49,7 @@ fn first_readme_example_stores_a_value() -> TestResult {
 fn documented_key_commands_work() -> TestResult {
     let [commands, switch] = ["Commands", "Switch conditions on"]
         .map(|section| blocks("docs/keys.md", section).remove(0).code);
-    let expiry = ["Switch expiry on", "Give a key a TTL"]
+    let expiry = ["Switch expiry on", "Give a key a time to live"]
         .map(|section| blocks("docs/expiry.md", section).remove(0).code);
     let code = with_true_offset(&commands) + &switch + &expiry.concat() + "quorate get maintenance";
     let printed = on_new_dev(&code, 1)?;
