@@ -38,7 +38,10 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
-use args::{Cli, Command, LogCommand, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand};
+use args::{
+    ArchiveCommand, Cli, Command, LogCommand, LogLevel, QuorumCommand, SecurityCommand,
+    SnapshotCommand,
+};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 use error::Failure;
@@ -92,7 +95,11 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         signals::end_also_as_process_1()?;
     }
     if let Some(access) = command.security_args() {
-        connect::load_client_security(access)?;
+        connect::load_client_security(access).inspect_err(|_| {
+            if let Command::Archive(ArchiveCommand::Update(args)) = &command {
+                archive::record_failure(args);
+            }
+        })?;
     }
     let done = match command {
         Command::Dev(args) => node::run_dev_quorum(args, logging),

@@ -56,7 +56,8 @@ impl ArchiveError {
     }
 
     /// Returns whether a file is proven to be bad, as opposed to unreadable for now.
-    pub(crate) fn is_damage(&self) -> bool {
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
         matches!(self, Self::BadFile { .. })
     }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 pub struct Head {
     /// The manifest of that run.
     pub manifest: Manifest,
-    /// What a piece builds on, or the proven damage because of which the chain must end.
+    /// What a piece builds on, or why that cannot be read. Only proven damage ends the chain.
     pub chain: Result<IntactChain, ArchiveError>,
 }
 
@@ -81,10 +81,8 @@ impl ArchiveWriter {
                         file => file?.manifest,
                     };
                     let read = || self.read_chain(&manifest, directory, names.len());
-                    return match newer_fault.map_or_else(read, Err) {
-                        Err(error) if !error.is_damage() => Err(error),
-                        chain => Ok(Some(Head { manifest, chain })),
-                    };
+                    let chain = newer_fault.map_or_else(read, Err);
+                    return Ok(Some(Head { manifest, chain }));
                 }
             }
         }
@@ -103,15 +101,22 @@ impl ArchiveWriter {
             let fault = "has a file that is missing. `quorate archive verify` names it";
             return Err(ArchiveError::bad_file(&self.root.join(directory), fault));
         }
-        let open = |link| StoredFile::open_linked(&self.root, link);
         Ok(IntactChain {
             base: match &newest.base {
-                Some(link) => open(link)?.manifest,
+                Some(link) => StoredFile::open_linked(&self.root, link)?.manifest,
                 None => newest.clone(),
             },
-            metadata: open(&newest.metadata_link())?.read_metadata()?,
+            metadata: self.read_metadata(newest)?,
             next_check: newest.upkeep.next_check.clone(),
         })
+    }
+
+    /// Reads the settings, users and ACLs that the quorum had in `run`.
+    ///
+    /// # Errors
+    /// Fails if the file that has them cannot be read.
+    pub fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
+        StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
     }
 
     /// Checks the next part of the chain of `head`, and records any damage there.

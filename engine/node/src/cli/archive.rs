@@ -12,11 +12,14 @@ mod update;
 mod users;
 mod verify;
 
+pub(super) use metrics::record_failure;
+pub(super) use scratch::served_end_offset;
+
 use super::args::{ArchiveCommand, MomentArgs, StartArchiveArgs};
 use super::error::Failure;
 use super::output::print_lines;
 use moment::{plan_moment, read_catalog};
-use quorate_archive::ChainCheck;
+use quorate_archive::{ChainCheck, is_bucket};
 use std::path::Path;
 use users::{choose_users, describe_users};
 
@@ -59,6 +62,10 @@ fn restore(
     users_chain: Option<u32>,
     check: ChainCheck<'_>,
 ) -> Result<(), Failure> {
+    if is_bucket(file) {
+        let text = "the backup cannot be written to a bucket. Name a local file";
+        return Err(Failure::Refused(text.to_owned()));
+    }
     if file.exists() {
         let text = format!(
             "{} exists. Choose a name that is not in use",

@@ -3,16 +3,18 @@
 //! Each write has the condition that its key is still as the command has listed it, so a key that
 //! somebody changes meanwhile stays.
 
+use super::archive::served_end_offset;
 use super::args::{BootstrapAddresses, CopyKeysArgs};
 use super::connect::{client_options, connect, run_client_command};
-use super::error::Failure;
-use super::output::{Output, escape_control_chars};
+use super::error::{CliError, Failure};
+use super::output::{Output, escape_control_chars, ignore_broken_pipe};
 use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError, Write};
 use quorate_format::TTL_HEADER;
+use quorate_raft::Offset;
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write as _, stderr};
+use std::io::{Write as _, stderr};
 use std::os::unix::ffi::OsStrExt;
 
 /// The size up to which keys share a write. A read by key loads the key's whole batch.
@@ -25,11 +27,31 @@ pub(super) fn run(args: &CopyKeysArgs) -> Result<(), Failure> {
     let servers = Vec::from_iter(args.from.0.iter().map(ToString::to_string)).join(",");
     run_client_command(async |search| {
         let source = ClientBuilder::new(servers).security(security);
-        let source = source.options(client_options("")).connect().await?;
+        let mut source = source.options(client_options("")).connect().await?;
+        if let Some(offsets) = &args.undo_puts {
+            let served_end = served_end_offset(&source.describe_cluster().await?);
+            if let Err(refusal) = check_source_reaches(*offsets.start(), served_end) {
+                return Ok(Err(refusal));
+            }
+        }
         let options = client_options(&args.quorum.topic);
         let target = connect(bootstrap, ListenerKind::Client, options, search).await?;
         Ok(copy_keys(args, &source, &target).await)
     })?
+}
+
+/// Refuses a source that may lack writes before the first wrong put. Its values could be older than
+/// those that the puts have replaced.
+fn check_source_reaches(first_put: Offset, served_end: Option<Offset>) -> Result<(), Failure> {
+    let fault = match served_end {
+        Some(end) if end >= first_put => return Ok(()),
+        Some(end) => format!("the source ends before offset {end}, so its values may be outdated"),
+        None => "the source is not a scratch quorum of this release".to_owned(),
+    };
+    Err(Failure::Refused(format!(
+        "{fault}. For --undo-puts, run `quorate archive update`, and then serve the source with \
+         `quorate archive open --before-offset {first_put}`"
+    )))
 }
 
 /// An entry of the source, with the condition under which it is written to the target.
@@ -38,8 +60,8 @@ struct KeyCopy {
     condition: Condition,
 }
 
-fn print_note(key: &[u8], note: &str) -> io::Result<()> {
-    writeln!(stderr(), "{} {note}", escape_control_chars(key))
+fn print_note(key: &[u8], note: &str) -> Result<(), CliError> {
+    ignore_broken_pipe(writeln!(stderr(), "{} {note}", escape_control_chars(key)))
 }
 
 async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Result<(), Failure> {
@@ -92,11 +114,11 @@ async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Res
     } else {
         "Each key is printed once it is copied"
     };
-    writeln!(
+    ignore_broken_pipe(writeln!(
         stderr(),
         "{} of the source's {source_count} keys with this prefix {state}. {action}",
         copies.len()
-    )?;
+    ))?;
     write_and_print(args, target, &copies).await
 }
 
@@ -149,9 +171,9 @@ async fn write_and_print(
             write_unchanged_keys(target, &mut copies).await?;
         }
         for copy in copies {
-            out.write_bytes_line(&[&copy.entry.key])?;
+            ignore_broken_pipe(out.write_bytes_line(&[&copy.entry.key]))?;
         }
-        out.flush()?;
+        ignore_broken_pipe(out.flush())?;
     }
     Ok(())
 }

@@ -104,6 +104,15 @@ pub(super) fn print_lines(lines: &[String]) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
+/// Ignores that nobody reads the output any more. A command that changes something must finish its
+/// work also behind `| head`, because a broken pipe would end it with the exit code 0.
+pub(super) fn ignore_broken_pipe(printed: Result<(), impl Into<CliError>>) -> Result<(), CliError> {
+    match printed.map_err(Into::into) {
+        Err(error) if error.is_broken_pipe() => Ok(()),
+        printed => printed,
+    }
+}
+
 /// Ends the process when the reader of standard output has gone. A command that waits for records
 /// would otherwise notice that only at its next write.
 pub(super) fn exit_when_stdout_closes() -> io::Result<()> {

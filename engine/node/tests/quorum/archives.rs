@@ -233,9 +233,13 @@ async fn compaction_of_a_small_log_between_two_runs_leaves_no_gap() -> TestResul
     // An operator who has made a mistake may stop the compaction first.
     nodes.until_done(&["quorum", "policy", "--set=cleanup.policy=keep"]);
     let printed = archive.update_from(&nodes, &[]);
-    assert!(!printed.contains("new base"), "{printed}");
+    assert!(!printed.contains("cannot be restored"), "{printed}");
     let (_, keys) = archive.restored(&[&format!("--before-offset={overwrite}")]);
     assert_eq!(keys["key"].1, "overwritten");
+
+    // The newest moment has only what the log has, although it is no longer compacted.
+    archive.restore(&[]).expect_success();
+    assert!(!String::from_utf8_lossy(&fs::read(&archive.backup)?).contains("overwritten"));
     Ok(())
 }
 

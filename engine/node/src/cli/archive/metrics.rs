@@ -1,17 +1,20 @@
 //! Writes the file from which Prometheus' textfile collector reads the state of an archive.
 
+use crate::cli::args::UpdateArgs;
 use quorate_archive::{Manifest, is_bucket};
 use std::fs::{self, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{self, Path};
 
+const SUCCESS_METRIC: &str = "quorate_archive_time_seconds";
+
 /// Replaces the file after a successful run.
 pub(super) fn write(path: &Path, archive: &Path, run: &Manifest) -> io::Result<()> {
     let labels = labels(archive)?;
     let mut file = tempfile::NamedTempFile::new_in(path::absolute(path)?.with_file_name("."))?;
     for (name, event, time_ms) in [
-        ("quorate_archive_time_seconds", "succeeded", run.ended_ms),
+        (SUCCESS_METRIC, "succeeded", run.ended_ms),
         (
             "quorate_archive_gap_time_seconds",
             "left a gap",
@@ -33,15 +36,21 @@ pub(super) fn write(path: &Path, archive: &Path, run: &Manifest) -> io::Result<(
 
 /// Writes zeros after a failed run, unless the file knows the archive. Without a sample, no alert
 /// could notice an archive that has never worked.
-pub(super) fn write_if_unknown(path: &Path, archive: &Path) -> io::Result<()> {
-    let text = match fs::read_to_string(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        text => text?,
-    };
-    match text.contains(&labels(archive)?) {
-        true => Ok(()),
-        false => write(path, archive, &Manifest::default()),
+pub(in crate::cli) fn record_failure(args: &UpdateArgs) {
+    if let Some(path) = &args.metrics_file
+        && last_success_seconds(args).is_none()
+        && let Err(error) = write(path, &args.dir, &Manifest::default())
+    {
+        tracing::warn!("cannot write {}: {error}", path.display());
     }
+}
+
+/// Returns the time of the archive's last success, if the metrics file has a sample for it.
+pub(super) fn last_success_seconds(args: &UpdateArgs) -> Option<i64> {
+    let text = fs::read_to_string(args.metrics_file.as_ref()?).ok()?;
+    let start = format!("{SUCCESS_METRIC}{} ", labels(&args.dir).ok()?);
+    let value = text.lines().find_map(|line| line.strip_prefix(&start))?;
+    value.parse().ok()
 }
 
 fn labels(archive: &Path) -> io::Result<String> {

@@ -2,8 +2,8 @@
 
 use crate::cli::connect::unix_ms;
 use crate::cli::error::{CliError, invalid_request};
-use crate::cli::output::print_lines;
-use quorate_archive::{ArchiveWriter, SHORT_PERIOD};
+use crate::cli::output::{ignore_broken_pipe, print_lines};
+use quorate_archive::{ArchiveWriter, Catalog, SHORT_PERIOD};
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(super) fn describe_short_period(keep: Duration) -> String {
 pub(super) fn remove_chains(writer: &ArchiveWriter, chains: &[String]) -> Result<(), CliError> {
     for chain in chains {
         writer.remove_chain(chain)?;
-        print_lines(&[format!("pruned {chain}")])?;
+        ignore_broken_pipe(print_lines(&[format!("pruned {chain}")]))?;
     }
     Ok(())
 }
@@ -33,6 +33,9 @@ pub(super) fn run(archive: &Path, keep: Duration, is_confirmed: bool) -> Result<
     if chains.is_empty() {
         return print_lines(&["nothing to prune: the kept period needs each chain".to_owned()]);
     }
+    if !is_confirmed {
+        check_newest_chain(archive)?;
+    }
     if keep < SHORT_PERIOD && !is_confirmed {
         return Err(invalid_request(format!(
             "{}. If you mean that, add --yes to remove {}",
@@ -41,4 +44,18 @@ pub(super) fn run(archive: &Path, keep: Duration, is_confirmed: bool) -> Result<
         )));
     }
     remove_chains(&writer, &chains)
+}
+
+/// Fails if the newest chain has a bad file. No run would start a new chain here, so the older
+/// chains may be the best that is left.
+fn check_newest_chain(archive: &Path) -> Result<(), CliError> {
+    let catalog = Catalog::read(archive, true)?;
+    let newest = catalog.chains.last();
+    match newest.and_then(|chain| chain.faults.values().next()) {
+        None => Ok(()),
+        Some(fault) => Err(invalid_request(format!(
+            "{fault}, so nothing is pruned. Get that file from another copy of the archive, or \
+             add --yes"
+        ))),
+    }
 }

@@ -17,6 +17,8 @@ use quorate_engine::start::restore::restore_if_needed;
 use quorate_engine::start::server::Purpose;
 use quorate_format::Cleanup;
 use quorate_host::{run_node, signals};
+use quorate_raft::Offset;
+use quorate_wire::describe_cluster::DescribeClusterResponse;
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::io;
@@ -27,6 +29,14 @@ use std::path::{Path, PathBuf};
 const SOURCE_NAME: &str = "the scratch quorum";
 /// A node warns of a certificate that has less than 30 days left.
 const CERTIFICATE_DAYS: u64 = 90;
+/// The voter's rack is this text and the end of its moment, which the restored log does not show.
+const RACK_PREFIX: &str = "moment-before-";
+
+/// Returns the offset before which a scratch quorum's moment lies, or `None` for another quorum.
+pub(in crate::cli) fn served_end_offset(cluster: &DescribeClusterResponse) -> Option<Offset> {
+    let rack = cluster.brokers.first()?.rack.as_deref()?;
+    rack.strip_prefix(RACK_PREFIX)?.parse().ok().map(Offset)
+}
 
 pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
     let catalog = read_catalog(args)?;
@@ -62,6 +72,8 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
     let mut settings = Sources::new(SOURCE_NAME, None);
     let listeners = format!("CLIENT://{clients},CONTROLLER://{peers}");
     let data = dir.path().join("data").display().to_string();
+    // The moment ends earlier than requested if that offset is in the middle of a batch.
+    let end = args.before_offset.unwrap_or(Offset(plan.end_offset));
     for (key, value) in [
         ("node.id", "1"),
         ("process.roles", "controller"),
@@ -71,6 +83,7 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         ("controller.quorum.voters", &format!("1@{peers}")),
         ("quorum.founding", "all"),
         ("admin.listener", "none"),
+        ("broker.rack", &format!("{RACK_PREFIX}{end}")),
         ("internal.quorum.scratch", "true"),
         ("log.dirs.any.file.system", "true"),
     ] {

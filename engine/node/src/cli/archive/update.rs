@@ -4,16 +4,16 @@ use super::continuity::{self, Continuity};
 use super::decision::{Facts, NewBase, decide};
 use super::increment::Increment;
 use super::replacement::{check_move, check_replacement, shares_an_address};
-use super::users::{added_access, lacks_users};
+use super::users::{added_access, lacks_users, omits_users};
 use super::{metrics, prune};
 use crate::cli::args::{BootstrapAddresses, UpdateArgs};
 use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command, unix_ms};
 use crate::cli::error::{CliError, invalid_request};
-use crate::cli::output::print_lines;
+use crate::cli::output::{ignore_broken_pipe, print_lines};
 use quorate_archive::{ArchiveWriter, BatchId, Head, Manifest, format_time};
 use quorate_client::Client;
-use quorate_format::{BatchHeader, StateMachineBatch};
+use quorate_format::{BatchHeader, Cleanup, StateMachineBatch};
 use quorate_host::signals;
 use quorate_raft::ErrorCode;
 use quorate_storage::BackupMetadata;
@@ -39,19 +39,21 @@ pub(super) fn run(args: &UpdateArgs) -> Result<(), CliError> {
     if args.ignore_sigterm {
         signals::ignore_sigterm()?;
     }
-    let updated = update(args);
-    if let (Err(_), Some(path)) = (&updated, &args.metrics_file)
-        && let Err(error) = metrics::write_if_unknown(path, &args.dir)
-    {
-        tracing::warn!("cannot write {}: {error}", path.display());
-    }
-    updated
+    update(args).inspect_err(|_| metrics::record_failure(args))
 }
 
 fn update(args: &UpdateArgs) -> Result<(), CliError> {
     let (BootstrapAddresses(bootstrap), kind) = &args.bootstrap.addresses()?;
     let writer = ArchiveWriter::open(&args.dir, args.keep)?;
     let mut head = writer.head()?;
+    if let Some(Err(error)) = head.as_ref().map(|head| &head.chain)
+        && !error.is_damage()
+        && !args.new_base
+    {
+        return Err(invalid_request(format!(
+            "{error}. If that file stays unreadable, add --new-base once"
+        )));
+    }
     let last = head.as_ref().map(|head| head.manifest.clone());
     let mut keep = args.keep;
     if let Some(short) = keep
@@ -84,21 +86,45 @@ fn update(args: &UpdateArgs) -> Result<(), CliError> {
              persists, add --new-base once"
         )));
     }
+    if let Some(Ok(chain)) = head.as_ref().map(|head| &head.chain)
+        && added.run > 0
+    {
+        check_users_are_kept(&writer, &chain.base, &added, &chain.metadata)?;
+    }
     if let Some(path) = &args.metrics_file {
         metrics::write(path, &args.dir, &added).map_err(|error| {
             let file = path.display();
             invalid_request(format!("the archive is updated, but not {file}: {error}"))
         })?;
     }
-    let Some(last) = last else { return Ok(()) };
-    if let Some(keep) = keep {
-        prune::remove_chains(&writer, &writer.expired_chains(&last, keep, unix_ms())?)?;
+    if let Some((last, keep)) = last.as_ref().zip(keep) {
+        prune::remove_chains(&writer, &writer.expired_chains(last, keep, unix_ms())?)?;
     }
     let losses = |run: &Manifest| (run.upkeep.gap_ms, run.upkeep.damage_ms);
-    if args.fail_on_gap && losses(&added) != losses(&last) {
+    if args.fail_on_gap && losses(&added) != losses(&last.unwrap_or_default()) {
         return Err(invalid_request(
             "the archive is updated, but some earlier moments cannot be restored. `quorate archive \
              verify` lists them",
+        ));
+    }
+    Ok(())
+}
+
+/// Fails if the `added` piece lacks the users that its `base` has, because a restore would refuse.
+fn check_users_are_kept(
+    writer: &ArchiveWriter,
+    base: &Manifest,
+    added: &Manifest,
+    earlier_metadata: &BackupMetadata,
+) -> Result<(), CliError> {
+    if earlier_metadata.state.access_tables.is_some()
+        && omits_users(&writer.read_metadata(added)?)
+        && !omits_users(&writer.read_metadata(base)?)
+    {
+        return Err(invalid_request(
+            "the new records are archived, but a restore will ask which users to take, because \
+             this login can no longer read them. Give it ALTER on the cluster again, or add \
+             --new-base once to go on without users",
         ));
     }
     Ok(())
@@ -119,6 +145,14 @@ impl Run<'_> {
             Some(chain) if keep.is_some_and(|keep| added.outlives(&chain.base, keep)) => {
                 "the last one is older than --keep"
             }
+            // A restore would no longer compact the chain, and bring back what the log has dropped.
+            Some(chain)
+                if is_compacted(&chain.metadata)
+                    && added.metadata_file.is_none()
+                    && !is_compacted(&self.writer.read_metadata(&added)?) =>
+            {
+                "the log is no longer compacted"
+            }
             _ => return Ok(added),
         };
         let head = self.writer.head()?;
@@ -134,7 +168,8 @@ impl Run<'_> {
         for _ in 0..ATTEMPTS_MAX {
             match self.try_to_add_file(client).await {
                 Ok(Some(added)) => {
-                    print_lines(&describe(&added, self.head.map(|head| &head.manifest)))?;
+                    let previous = self.head.map(|head| &head.manifest);
+                    ignore_broken_pipe(print_lines(&describe(&added, previous)))?;
                     return Ok(added);
                 }
                 Ok(None) => {}
@@ -248,9 +283,22 @@ impl Run<'_> {
         (run.start_offset, run.end_offset) = (copied.exact_from.0, copied.end.0);
         (run.reason, run.may_follow_rollback) = (base.reason, base.may_follow_rollback);
         run.ended_ms = unix_ms();
+        let last_success = metrics::last_success_seconds(self.args).filter(|time| *time > 0);
+        if let (None, Some(seconds)) = (self.head, last_success) {
+            tracing::warn!(
+                "the archive is empty, although a run succeeded at {}. Its files were deleted, or \
+                 its volume is not mounted. This run starts a new archive",
+                format_time(seconds.saturating_mul(1000))
+            );
+            run.upkeep.gap_ms = run.ended_ms;
+        }
         let added = self.writer.add_base(file, &source.metadata, run, self.head);
         Ok(Some(added?))
     }
+}
+
+fn is_compacted(metadata: &BackupMetadata) -> bool {
+    metadata.voters.policy.unwrap_or_default().cleanup == Cleanup::Compact
 }
 
 fn warn_of_missing_users(metadata: &BackupMetadata) {

@@ -43,7 +43,7 @@ Example:
         /// Keep the moments of this period before the newest run, such as 7d
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         keep: Duration,
-        /// Confirm a period of less than an hour
+        /// Confirm a period of less than an hour, and prune even if the newest chain is damaged
         #[arg(long)]
         yes: bool,
     },

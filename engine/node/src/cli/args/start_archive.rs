@@ -7,13 +7,16 @@ use quorate_archive::parse_time;
 use quorate_raft::Offset;
 use std::path::{Path, PathBuf};
 
+const NO_MOMENT: &str = "--from-archive needs --time or --before-offset, so that all voters \
+    restore the same moment. For the newest state, give the current time";
+
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Restore from an archive")]
 #[command(group = ArgGroup::new("moment").requires("from_archive"))]
 pub(in crate::cli) struct StartArchiveArgs {
     /// Like --from, but restore one moment of this directory or s3://BUCKET/PREFIX. The node reads
     /// the archive only if the restore is due
-    #[arg(long, value_name = "ARCHIVE", requires = "moment")]
+    #[arg(long, value_name = "ARCHIVE")]
     #[arg(conflicts_with_all = ["from", "join"])]
     pub from_archive: Option<PathBuf>,
     /// Select the last run that had ended by this time. All voters need the same fixed time, such
@@ -46,6 +49,9 @@ impl StartArchiveArgs {
     /// Returns the selected moment of `archive`. The time is parsed only now, so that a clock which
     /// is behind it cannot stop a node that has data.
     pub(in crate::cli) fn moment_args(&self, archive: &Path) -> Result<MomentArgs, String> {
+        if self.time.is_none() && self.before_offset.is_none() {
+            return Err(NO_MOMENT.to_owned());
+        }
         let time = self.time.as_deref().map(parse_time).transpose();
         Ok(MomentArgs {
             dir: quorate_properties::with_home(archive),

@@ -1,4 +1,5 @@
 //! Checks that `quorate start --from-archive` restores its moment once, and never again.
+#![allow(clippy::disallowed_methods)] // the flags need the time of the wall clock
 
 use super::Archive;
 use super::users::{WITH_ACLS, WITHOUT_LOGINS, add_user, voter_with_users};
@@ -49,7 +50,7 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
     wipe(&mut nodes, &ALL)?;
     start(&mut nodes, &ALL, &flags);
     assert_eq!(nodes.get("color"), "old");
-    assert!(!nodes.dir(1).join("quorate-restoring.tmp").exists());
+    assert!(!nodes.dir(1).join("quorate-restoring.dir").exists());
     put_everywhere(&nodes, "new");
 
     // A voter that lost its disk cannot reach the others at first.
@@ -60,7 +61,8 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
     for id in [2, 3] {
         nodes.signal(id, Signal::CONT);
     }
-    nodes.wait_for_log(1, "joins as an observer");
+    nodes.wait_for_bootstrap(1);
+    assert_eq!(nodes.get("color"), "new");
     put_everywhere(&nodes, "new");
     archive.update_from(&nodes, &[]);
 

@@ -297,3 +297,22 @@ fn run_finishes_after_sigterm_only_if_it_was_asked_to() -> TestResult {
     }
     Ok(())
 }
+
+#[test]
+fn unreadable_base_ends_its_chain_only_if_the_operator_says_so() -> TestResult {
+    let (nodes, minio, archive) = setup()?;
+    for _ in 0..2 {
+        update(&archive, &nodes, &[]);
+    }
+    let fate = |_, head: &str| match head.contains("/000001-") && head.contains(".base ") {
+        true => Fate::Respond(403, "<Error><Code>InvalidObjectState</Code></Error>"),
+        false => Fate::Forward,
+    };
+    let (failed, _) = archive.update_through((&nodes, &minio), &[], fate)?;
+    assert!(failed.stderr.contains("--new-base"), "{failed:?}");
+    assert_eq!(archive.chains().len(), 1);
+    let (renewed, _) = archive.update_through((&nodes, &minio), &["--new-base"], fate)?;
+    renewed.expect_success();
+    assert_eq!(archive.chains().len(), 2);
+    Ok(())
+}

@@ -85,6 +85,10 @@ fn wrong_puts_are_undone_unless_their_keys_have_changed_again() -> TestResult {
         let from = opened["bootstrap_server"].as_str().expect("an address");
         Ok(nodes.run_client(&["copy-keys", "jobs/", "--from", from, &undo]))
     };
+    let too_early = copy_from_before(&(first.parse::<i64>()? - 1).to_string())?;
+    assert!(too_early.stderr.contains("outdated"), "{too_early:?}");
+    let live = nodes.run_client(&["copy-keys", "jobs/", "--from", &nodes.client(1), &undo]);
+    assert!(live.stderr.contains("not a scratch quorum"), "{live:?}");
     let too_late = copy_from_before(&last)?;
     assert!(too_late.stderr.contains("jobs/a stays"), "{too_late:?}");
     assert_eq!(too_late.stdout, "jobs/c\n");
@@ -117,6 +121,26 @@ async fn scratch_quorum_refuses_appends_but_stores_the_offsets_of_groups() -> Te
     assert_eq!(entries.len(), 1);
     client.commit_offset("readers", entries[0].offset).await?;
     assert_eq!(client.committed_offsets().await?.len(), 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_finishes_although_nobody_reads_its_output() -> TestResult {
+    let (source, target) = (single_voter()?, single_voter()?);
+    let client = quorate_client::connect(source.client(1)).await?;
+    for key in ["jobs/a", "jobs/b", "jobs/c"] {
+        client.put(key, "x".repeat(20_000)).await?;
+    }
+    let (reader, writer) = std::io::pipe()?;
+    drop(reader);
+    let status = Command::new(QUORATE)
+        .args(["copy-keys", "jobs/", "--from", &source.client(1)])
+        .args(["--bootstrap-server", &target.client(1)])
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .status()?;
+    assert!(status.success());
+    assert_eq!(target.until_done(&["list", "jobs/"]).lines().count(), 3);
     Ok(())
 }
 

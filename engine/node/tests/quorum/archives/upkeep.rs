@@ -61,6 +61,21 @@ fn metrics_show_an_archive_that_never_worked_old_damage_and_a_gap() -> TestResul
 }
 
 #[test]
+fn metrics_show_a_missing_settings_file_and_an_archive_that_has_vanished() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    let path = archive.scratch.path().join("archive.prom");
+    let flag = format!("--metrics-file={}", path.display());
+    let failed = archive.update_with(&nodes, &[&flag, "--command-config=missing"], &[]);
+    assert!(!failed.status.success() && fs::read_to_string(path)?.contains("} 0\n"));
+    let update = || update_with_metrics(&archive, &nodes);
+    assert_eq!(update(), (true, [true, false, false]));
+    fs::remove_dir_all(&archive.dir)?;
+    assert_eq!(update(), (false, [true, true, false]));
+    assert_eq!(update(), (true, [true, true, false]));
+    Ok(())
+}
+
+#[test]
 fn failed_run_prunes_nothing_and_a_copy_is_pruned_without_a_quorum() -> TestResult {
     let (nodes, archive, copy) = (single_voter()?, Archive::new(), Archive::new());
     archive.update_from(&nodes, &["--keep=10m"]);
@@ -77,6 +92,14 @@ fn failed_run_prunes_nothing_and_a_copy_is_pruned_without_a_quorum() -> TestResu
     prune(&["--keep=7d"]).expect_success();
     assert!(prune(&["--keep=1ms"]).stderr.contains("--yes"));
     assert_eq!(copy.chains().len(), 3);
+
+    // The older chains may be the best that is left of a copy with a bad file.
+    copy.update_from(&nodes, &[]);
+    let piece = copy.files().pop().expect("a file");
+    let content = fs::read(&piece)?;
+    fs::write(&piece, "")?;
+    assert!(prune(&["--keep=1ms"]).stderr.contains("nothing is pruned"));
+    fs::write(&piece, content)?;
     prune(&["--keep=1ms", "--yes"]).expect_success();
     assert_eq!(copy.chains().len(), 1);
     assert_eq!(copy.restored(&[]).1["key"].1, "first");

@@ -193,7 +193,12 @@ fn runs_that_may_not_read_the_users_do_not_hide_those_of_earlier_runs() -> TestR
         1,
         &[WITH_ACLS[0], "--set=super.users=User:admin", WITHOUT_LOGINS],
     );
-    archive.update_from(&nodes, &[]);
+    nodes.until_done(&["get", "key"]);
+    let failed = archive.update_with(&nodes, &[], &[]);
+    assert!(
+        !failed.status.success() && failed.stderr.contains("can no longer read"),
+        "{failed:?}"
+    );
 
     for flags in [&[moment.as_str()][..], &[]] {
         let refusal = archive.restore(flags).stderr;
