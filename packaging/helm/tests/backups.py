@@ -140,7 +140,8 @@ def restore(release: Release, writer: Writer) -> None:
     with writer.step("lose all volumes"), writer.paused():
         release.wait_for_archive_run()
         delete_volumes(release, 0, 1, 2)
-        logs = "kubectl", f"--namespace={release.namespace}", "logs", "db-0"
+        # A pod that starts while an old one still runs waits for that quorum instead.
+        logs = "kubectl", f"--namespace={release.namespace}", "logs", "--selector=quorate/voter-of"
         wait_until("the old moment is refused", lambda: "already been replaced" in attempt(*logs).stdout)
         assert not release.ready_pods()
         release.upgrade(f"restore.time={current_time()}")
