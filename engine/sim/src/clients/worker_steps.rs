@@ -348,9 +348,15 @@ impl World {
     ) -> Result<(), Violation> {
         let pending = self.fleet.pending_requests.remove(&number);
         let (worker, request) = pending.expect("a request has one response");
+        let no_refusals = ProducePartitionResponse::default();
         let partition = match (&request, response) {
             (WorkerRequest::Age(value), ApiResponse::Fetch(response)) => {
                 return self.on_age(worker, value, &response.responses[0].partitions[0]);
+            }
+            (WorkerRequest::Renewal { .. }, ApiResponse::Produce(response))
+                if response.responses.is_empty() =>
+            {
+                &no_refusals
             }
             (_, ApiResponse::Produce(response)) => &response.responses[0].partition_responses[0],
             _ => unreachable!("never asked for: {response:?}"),
