@@ -171,6 +171,7 @@ pub struct Replica {
     /// The number of unflushed bytes above which the driver reads no client requests.
     unflushed_bytes_max: usize,
     initial_condition_settings: Option<ConditionSettings>,
+    has_voters_of_this_release: bool,
     /// Records that a read just found to be damaged. They are reported to the Raft core at the end
     /// of the iteration.
     damaged_records: Option<OffsetRange>,
@@ -245,6 +246,7 @@ impl Replica {
             expiry: expiry::Expiry::default(),
             unflushed_bytes_max: usize::MAX,
             initial_condition_settings: options.initial_condition_settings,
+            has_voters_of_this_release: options.has_voters_of_this_release,
             damaged_records: None,
             is_replication_only: false,
             last_control_batch_end: Offset(0),

@@ -29,6 +29,8 @@ pub struct ReplicaOptions {
     /// The condition settings that the first leader writes to a new log. All voters must support
     /// them.
     pub initial_condition_settings: Option<ConditionSettings>,
+    /// Whether all initial voters run this release, so that the first leader need not ask them.
+    pub has_voters_of_this_release: bool,
     /// The least growth of the log after which the key index is saved, or `None` to never save it.
     pub key_index_save_bytes_min: Option<u64>,
     /// The secret with which keys are hashed, unless a saved index has one. `None` picks a random
@@ -48,6 +50,7 @@ impl Default for ReplicaOptions {
             log_bytes_max: None,
             catch_up_bytes_per_s: quorate_raft::Pacer::DEFAULT_BYTES_PER_S,
             initial_condition_settings: None,
+            has_voters_of_this_release: false,
             key_index_save_bytes_min: None,
             key_hash_secret: None,
         }

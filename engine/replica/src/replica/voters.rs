@@ -246,7 +246,9 @@ impl Replica {
 
     fn append_initial_condition_config(&mut self, now: Now) {
         if let Some(mut settings) = self.initial_condition_settings {
-            if !self.raft.can_all_voters_read(LOG_VERSION_EXPIRY) {
+            if !self.has_voters_of_this_release
+                && !self.raft.can_all_voters_read(LOG_VERSION_EXPIRY)
+            {
                 settings.expiry_start = None;
             }
             let _ = self.append_condition_settings(now, settings);

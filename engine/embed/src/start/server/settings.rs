@@ -85,6 +85,8 @@ impl Node {
                 expiry_start: Some(quorate_raft::Offset(0)),
                 ..ConditionSettings::default()
             }),
+            // A majority elects the first leader of `quorate dev`, which runs all voters itself.
+            has_voters_of_this_release: self.start_mode == Purpose::Trial,
             key_index_save_bytes_min: Some(KEY_INDEX_SAVE_BYTES_MIN.min(config.segment_bytes)),
             key_hash_secret: None,
         })
