@@ -8,7 +8,7 @@ imagePullPolicy: ""
 imagePullSecrets: []
 
 # The name of the Service and the StatefulSet, instead of that of the release. Set it if this chart is
-# a dependency of another. Never change it later, because the pods would get new, empty volumes.
+# a dependency of another. It cannot change later, because the pods would get new, empty volumes.
 fullnameOverride: ""
 
 # The number of pods, 3 or 5. To change it, follow "Grow and shrink" in docs/deploy/helm.md.

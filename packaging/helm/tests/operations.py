@@ -17,7 +17,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from backups import restore
-from releases import ROOT, EtcdRelease, QuorateRelease, Release, attempt, run, wait_until
+from releases import ROOT, EtcdRelease, QuorateRelease, Release, attempt, current_time, run, wait_until
 from writer import UPGRADE_PAUSE_SECONDS_MAX, Writer
 
 Scenario = Callable[[Release, Writer], None]
@@ -138,6 +138,8 @@ def released(release: Release, writer: Writer) -> None:
         wait_until("the Service has only the voters", lambda: pods_of_service(release) == after.keys())
         release.kubectl("delete", "pod", "foreign", "--now")
     with writer.step("change the size of the volumes", UPGRADE_PAUSE_SECONDS_MAX):
+        release.expect_refusal("Set fullnameOverride=db", "fullnameOverride=other")
+        release.expect_refusal("would not restore", f"restore.time={current_time()}", "restore.from=s3://a")
         release.expect_refusal("Enlarge the volumes", "storage.size=20Gi")
         release.kubectl("delete", "statefulset", "db", "--cascade=orphan")
         # The API server stores this size as 10752Mi.

@@ -105,6 +105,15 @@ class Repository(unittest.TestCase):
                 expected |= render(chart, ALL_OBJECTS, release=alias)
             self.assertEqual(render(Path(scratch), json.dumps(values), release="shop"), expected)
 
+    def test_secured_etcd_admits_only_its_pods_as_peers(self) -> None:
+        def guards(values: str) -> list[str]:
+            args = container(render(CHARTS[1], "secretName: files", values))["args"]
+            return [one for one in args if "peer-cert-allowed" in one]
+
+        hosts = ",".join(f"db-{index}.db.prod.svc" for index in range(5))
+        self.assertEqual(guards("{}"), [f"--peer-cert-allowed-hostname={hosts}"])
+        self.assertEqual(guards("extraArgs: [--peer-cert-allowed-cn=a]"), ["--peer-cert-allowed-cn=a"])
+
     def test_values_that_only_one_server_has(self) -> None:
         quorate, etcd = CHARTS
         for chart, key, flag in (quorate, "beforeOffset", "--before-offset"), (etcd, "revision", "--revision"):
@@ -155,6 +164,9 @@ class QuorateChart(unittest.TestCase):
             "archive: {alertAfterSeconds: 2h}": "alertAfterSeconds",
             "archive: {keep: 7}": "keep",
             "archive: {keep: }": "keep",
+            "archive: {keep: 7D}": "keep",
+            "archive: {keep: 0d}": "keep",
+            "restore: {time: '2027-31-01T14:05:00Z', from: /backup}": "time",
             "archive: {bucket: backups/db}": "bucket",
             "archive: {enabled: true, bucket: 's3://a', existingClaim: b}": "Clear one",
             "{archive: {enabled: true}, secretName: files}": "needs archive.secretName",

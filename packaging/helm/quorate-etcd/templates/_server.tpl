@@ -47,6 +47,14 @@ metrics: 2381
 - --{{ . }}trusted-ca-file=/etc/quorate/ca.pem
 - --{{ . }}client-cert-auth
 {{- end }}
+{{- /* Clients have certificates of the same CA, and a peer can read everything. */}}
+{{- if not (toJson .Values.extraArgs | contains "-peer-cert-allowed-") }}
+{{- $peers := list }}
+{{- range include "quorate-etcd.podNames" (list . 5) | fromJsonArray }}
+{{- $peers = append $peers (printf "%s.%s" . (include "quorate-etcd.serviceHost" $)) }}
+{{- end }}
+- --peer-cert-allowed-hostname={{ join "," $peers }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -21,6 +21,36 @@
 {{- end }}
 {{- end }}
 
+{{/* Refuses a new name, under which the pods would get new, empty volumes. */}}
+{{- define "quorate-etcd.checkName" }}
+{{- $name := include "quorate-etcd.name" . }}
+{{- /* A parent chart may add a second quorum to its release. */}}
+{{- $isDependency := contains "/charts/" .Template.BasePath }}
+{{- if and .Release.IsUpgrade (not $isDependency) (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
+{{- fail (printf "this upgrade would replace the StatefulSet %s with an empty one called %s. Set fullnameOverride=%s" .metadata.name $name .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Takes the root and the argument that selects a moment. Refuses a new moment that the voters would
+ignore for now, because they would return to it if they lost all their volumes later.
+*/}}
+{{- define "quorate-etcd.checkNewMoment" }}
+{{- $root := first . }}
+{{- $set := lookup "apps/v1" "StatefulSet" $root.Release.Namespace (include "quorate-etcd.name" $root) }}
+{{- if and $set (not (has (index . 1) (first $set.spec.template.spec.containers).args)) }}
+{{- if dig "status" "readyReplicas" 0 $set }}
+{{- fail "the voters have data, so they would not restore this moment. Follow \"Restore\" in docs/deploy/helm.md" }}
+{{- else if eq (toString $root.Values.clusterState) "existing" }}
+{{- fail "members with clusterState=existing do not restore. Also set clusterState=new" }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The arguments with which empty voters restore an archive, or nothing. */}}
 {{- define "quorate-etcd.restoreArgs" }}
 {{- $restore := .Values.restore | default dict }}
@@ -37,6 +67,7 @@
 {{- fail (printf "the values under restore select several moments: %s. Keep one of them" (join " and " $args)) }}
 {{- else if $args }}
 {{- $from := $restore.from | default (.Values.archive).bucket | required "a restore needs an archive. Set archive.bucket or restore.from" }}
+{{- include "quorate-etcd.checkNewMoment" (list . (first $args)) }}
 {{- range concat (list (print "--from-archive=" $from)) $args ($restore.extraArgs | default list) }}
 - {{ include "quorate-etcd.literal" . }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- /* Generated from packaging/helm/quorate/templates/statefulset.yaml by packaging/helm/generate. Do not edit. */ -}}
+{{- include "quorate-etcd.checkName" . }}
 {{- include "quorate-etcd.checkClaimTemplate" . }}
 {{- $name := include "quorate-etcd.name" . }}
 {{- $program := include "quorate-etcd.server.program" . }}

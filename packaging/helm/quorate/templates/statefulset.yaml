@@ -1,3 +1,4 @@
+{{- include "quorate.checkName" . }}
 {{- include "quorate.checkClaimTemplate" . }}
 {{- $name := include "quorate.name" . }}
 {{- $program := include "quorate.server.program" . }}
