@@ -9,7 +9,7 @@ mod appender;
 mod service;
 
 use super::make_leader;
-use super::older_releases::{FIFTH, release, switch};
+use super::older_releases::{FIFTH, SEVENTH, release, switch, upgrade_all};
 use super::restoring::{SMALL, log_start};
 use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
@@ -257,8 +257,12 @@ struct Scenario {
 
 impl Scenario {
     async fn start(setting: &str) -> TestResult<Self> {
-        let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
         let (voters, network) = relayed(fault_voters(3).setting(setting).configure()?)?;
+        Self::start_on(voters, network).await
+    }
+
+    async fn start_on(voters: Voters, network: Network) -> TestResult<Self> {
+        let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
         let options = ClientOptions {
             deadline: s(600),
             ..ClientOptions::default()
@@ -358,7 +362,9 @@ async fn appender_results_match_the_log_during_faults_and_compaction() -> TestRe
 #[tokio::test(flavor = "multi_thread")]
 async fn appender_results_match_the_log_when_a_leader_of_0_5_0_takes_over() -> TestResult {
     let old = release(FIFTH);
-    let mut scenario = Scenario::start("").await?;
+    let (mut voters, network) = relayed(fault_voters(3).program(release(SEVENTH)).configure()?)?;
+    upgrade_all(&mut voters)?;
+    let mut scenario = Scenario::start_on(voters, network).await?;
     scenario.progress.wait_for_writes();
     let leader = scenario.voters.leader()?.leader_id;
     let downgraded = scenario.voters.others(leader)[0];

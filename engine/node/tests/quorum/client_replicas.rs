@@ -1,7 +1,7 @@
 //! Tests the Rust client and the commands when they read from followers and observers.
 
 use super::make_leader;
-use super::older_releases::{release, switch};
+use super::older_releases::{release, switch, upgrade_all};
 use crate::common::keys::{client_of, restore, set_policy, with_conditions};
 use crate::common::reads::Reads;
 use crate::common::{
@@ -206,7 +206,9 @@ async fn readers_notice_a_restore_and_avoid_an_observer_of_the_old_log() -> Test
 
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_avoid_replicas_of_0_7_0_and_use_the_leader_if_there_are_no_others() -> TestResult {
-    let (mut nodes, reads) = Reads::start(voters(3))?;
+    let old = release(LAST_RELEASE);
+    let (mut nodes, reads) = Reads::start(voters(3).program(&old))?;
+    upgrade_all(&mut nodes)?;
     make_leader(&nodes, 1);
     let writer = client_of(&nodes).await?;
     let builder = Reads::client(&nodes).read_from_replicas(None);
@@ -216,7 +218,6 @@ async fn readers_avoid_replicas_of_0_7_0_and_use_the_leader_if_there_are_no_othe
         copies.push(client.follow("key").share().await?);
     }
     reads.take();
-    let old = release(LAST_RELEASE);
     for (id, program, serving) in [(2, &*old, 3), (3, &old, 1), (2, QUORATE.as_ref(), 2)] {
         switch(&mut nodes, id, program)?;
         write_until_served_by(&writer, &copies, &reads, |nodes| nodes == [serving]).await?;

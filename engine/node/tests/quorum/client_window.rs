@@ -2,7 +2,7 @@
 //! offsets the log keeps for each producer.
 
 use super::make_leader;
-use super::older_releases::{FIFTH, release, switch};
+use super::older_releases::{FIFTH, SEVENTH, release, switch, upgrade_all};
 use super::restoring::{SMALL, log_start};
 use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
@@ -143,7 +143,8 @@ async fn offsets_of_retried_batches_survive_compaction_until_the_leader_restarts
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_of_0_5_0_stores_no_duplicates_when_many_batches_are_in_flight() -> TestResult {
     let old = release(FIFTH);
-    let (mut voter, network) = relayed(voter().configure()?)?;
+    let (mut voter, network) = relayed(voter().program(release(SEVENTH)).configure()?)?;
+    upgrade_all(&mut voter)?;
     let client = patient_client(&voter).await?;
     let appends = append_unheard(&client, &voter, &network, BATCHES).await?;
     switch(&mut voter, 1, &old)?;
@@ -156,7 +157,8 @@ async fn leader_of_0_5_0_stores_no_duplicates_when_many_batches_are_in_flight() 
 #[tokio::test(flavor = "multi_thread")]
 async fn in_flight_window_stays_narrow_while_a_voter_runs_0_5_0() -> TestResult {
     let old = release(FIFTH);
-    let (mut voters, network) = relayed(voters(3).configure()?)?;
+    let (mut voters, network) = relayed(voters(3).program(release(SEVENTH)).configure()?)?;
+    upgrade_all(&mut voters)?;
     let client = patient_client(&voters).await?;
     client.put("wide", "").await?;
     let leader = voters.leader()?.leader_id;

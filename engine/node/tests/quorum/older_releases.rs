@@ -34,6 +34,8 @@ pub const FOURTH: &str = RELEASES[3];
 pub const FIFTH: &str = RELEASES[4];
 /// The commit of the sixth release, 0.6.0, which was the last to read its whole log at each start.
 pub const SIXTH: &str = RELEASES[5];
+/// The commit of release 0.7.0, the last one without expiry.
+pub const SEVENTH: &str = RELEASES[6];
 
 /// Returns the path of an older release's binary, and builds the release if necessary.
 pub fn release(commit: &str) -> PathBuf {
@@ -50,6 +52,15 @@ pub fn switch(voters: &mut Voters, id: i32, program: &Path) -> TestResult {
     voters.stop(id)?;
     voters.set_node_binary(id, program);
     Ok(voters.restart(id)?)
+}
+
+/// Upgrades a quorum that an older release has bootstrapped. Its voters can go back again, unlike
+/// those of a new quorum, which has expiry.
+pub fn upgrade_all(voters: &mut Voters) -> TestResult {
+    for id in Vec::from_iter(voters.ids()) {
+        switch(voters, id, Path::new(QUORATE))?;
+    }
+    Ok(())
 }
 
 /// Describes three fixed voters that start with `program`, which may be an older release.

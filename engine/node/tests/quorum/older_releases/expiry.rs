@@ -1,6 +1,6 @@
 //! Tests the switch to expiry, and fleets of workers, together with release 0.7.0.
 
-use super::{release, switch};
+use super::{SEVENTH, release, switch};
 use crate::common::keys::{client_of, offset_of, restore, with_conditions};
 use crate::common::{
     FailureDetection, QUORATE, RawClient, TestResult, WAIT_TIMEOUT, assert_refused, fixed_voter,
@@ -18,9 +18,6 @@ use std::io::{BufRead, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use tokio::time::{sleep, timeout};
-
-/// The commit of release 0.7.0, the last one without expiry.
-const SEVENTH: &str = quorate_testbed::archives::RELEASES[6];
 
 /// A running `member_program.rs` of release 0.7.0. Dropping this value kills it.
 struct OldWorker(Process);

@@ -1,7 +1,7 @@
 //! Tests the saved key index and the shorter lists together with older releases.
 
-use super::{FIFTH, SIXTH, release, switch};
-use crate::common::keys::{KEY_INDEX_FILE, client_of, offset_of};
+use super::{FIFTH, SIXTH, release, switch, upgrade_all};
+use crate::common::keys::{KEY_INDEX_FILE, client_of, offset_of, with_conditions};
 use crate::common::{QUORATE, TestResult, WAIT_TIMEOUT, run, voter, wait_for};
 use crate::quorum::ageing::costs_when_young_and_old;
 use quorate_client::Write;
@@ -44,7 +44,9 @@ async fn older_clients_list_the_right_keys_after_deletions() -> TestResult {
 #[tokio::test]
 async fn keys_that_an_older_release_has_changed_are_right_after_the_next_upgrade() -> TestResult {
     let small_segments = "internal.metadata.log.segment.bytes=65536";
-    let mut voter = voter().setting(small_segments).start()?;
+    let old = voter().program(release(SIXTH));
+    let mut voter = with_conditions(old.setting(small_segments).start()?);
+    upgrade_all(&mut voter)?;
     client_of(&voter).await?.put("old", [0; 70_000]).await?;
     let file = voter.log_dir(1).join(KEY_INDEX_FILE);
     wait_for("a saved index", || file.exists().then_some(()));
