@@ -138,10 +138,10 @@ def released(release: Release, writer: Writer) -> None:
         wait_until("the Service has only the voters", lambda: pods_of_service(release) == after.keys())
         release.kubectl("delete", "pod", "foreign", "--now")
     with writer.step("change the size of the volumes", UPGRADE_PAUSE_SECONDS_MAX):
-        release.expect_refusal("Set fullnameOverride=db", "fullnameOverride=other")
-        release.expect_refusal("would not restore", f"restore.time={current_time()}", "restore.from=s3://a")
         release.expect_refusal("Enlarge the volumes", "storage.size=20Gi")
         release.kubectl("delete", "statefulset", "db", "--cascade=orphan")
+        release.expect_refusal("Set fullnameOverride=db", "fullnameOverride=other")
+        release.expect_refusal("would not restore", f"restore.time={current_time()}", "restore.from=s3://a")
         # The API server stores this size as 10752Mi.
         release.upgrade("storage.size=10.5Gi")
         release.upgrade()

@@ -21,15 +21,18 @@
 {{- end }}
 {{- end }}
 
-{{/* Refuses a new name, under which the pods would get new, empty volumes. */}}
+{{/*
+Refuses a new name, under which the pods would get new, empty volumes. It looks for the Service,
+because the StatefulSet is deleted to enlarge the volumes.
+*/}}
 {{- define "quorate-etcd.checkName" }}
 {{- $name := include "quorate-etcd.name" . }}
 {{- /* A parent chart may add a second quorum to its release. */}}
 {{- $isDependency := contains "/charts/" .Template.BasePath }}
-{{- if and .Release.IsUpgrade (not $isDependency) (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- if and .Release.IsUpgrade (not $isDependency) (not (lookup "v1" "Service" .Release.Namespace $name)) }}
+{{- range (lookup "v1" "Service" .Release.Namespace "").items }}
 {{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
-{{- fail (printf "this upgrade would replace the StatefulSet %s with an empty one called %s. Set fullnameOverride=%s" .metadata.name $name .metadata.name) }}
+{{- fail (printf "this upgrade would replace the quorum %s with an empty one called %s. Set fullnameOverride=%s" .metadata.name $name .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -41,11 +44,18 @@ ignore for now, because they would return to it if they lost all their volumes l
 */}}
 {{- define "quorate-etcd.checkNewMoment" }}
 {{- $root := first . }}
+{{- $moment := index . 1 }}
 {{- $set := lookup "apps/v1" "StatefulSet" $root.Release.Namespace (include "quorate-etcd.name" $root) }}
-{{- if and $set (not (has (index . 1) (first $set.spec.template.spec.containers).args)) }}
-{{- if dig "status" "readyReplicas" 0 $set }}
+{{- if not (and $set (has $moment (first $set.spec.template.spec.containers).args)) }}
+{{- range include "quorate-etcd.podNames" (list $root 5) | fromJsonArray }}
+{{- with lookup "v1" "Pod" $root.Release.Namespace . }}
+{{- $isReady := (dig "status" "containerStatuses" (list dict) . | first).ready }}
+{{- if and $isReady (not .metadata.deletionTimestamp) (not (has $moment (first .spec.containers).args)) }}
 {{- fail "the voters have data, so they would not restore this moment. Follow \"Restore\" in docs/deploy/helm.md" }}
-{{- else if eq (toString $root.Values.clusterState) "existing" }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $set (eq (toString $root.Values.clusterState) "existing") }}
 {{- fail "members with clusterState=existing do not restore. Also set clusterState=new" }}
 {{- end }}
 {{- end }}
