@@ -219,8 +219,9 @@ impl World {
             .iter()
             .any(|node| node.disk_loss_state != DiskLossState::Nothing)
         {
-            // A new directory is accepted only after the old one has been silent for this long.
-            let silence = self.progress_timeout();
+            // A leader accepts a new directory only after the old one has been silent for a while.
+            // Each leader waits again, and priorities can make each voter lead in turn.
+            let silence = self.scenario.nodes() as u64 * self.progress_timeout();
             return self.check_liveness_deadline(
                 since,
                 silence,
