@@ -6,7 +6,7 @@
 pub(crate) mod figures;
 mod phases;
 
-use super::contenders::Contenders;
+use super::contenders::{Contenders, System};
 use crate::commands::at_least_one;
 use crate::measure::machine::raise_open_files_limit;
 use crate::measure::sweep::parse_seconds;
@@ -36,10 +36,14 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     /// Returns the phases for a fleet of `workers`, in the order in which they run.
-    fn phases_for(&self, workers: usize) -> Vec<Phase> {
+    fn phases_for(&self, system: System, workers: usize) -> Vec<Phase> {
         let is_largest = self.workers.iter().all(|other| *other <= workers);
         let mut phases = Phase::ALL.to_vec();
-        phases.retain(|phase| self.phases.is_empty() || self.phases.contains(phase));
+        // A large fleet on etcd may not settle after the faults, so it gets them only on request.
+        let is_default = |phase: &Phase| system != System::Etcd || !phase.has_fault();
+        phases.retain(|phase| {
+            self.phases.contains(phase) || self.phases.is_empty() && is_default(phase)
+        });
         phases.retain(|phase| is_largest || phase.measures_cost());
         phases
     }
@@ -50,7 +54,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut results = Vec::new();
     for system in arguments.contenders.systems() {
         for &workers in &arguments.workers {
-            if !arguments.phases_for(workers).is_empty() {
+            if !arguments.phases_for(system, workers).is_empty() {
                 results.extend(phases::measure(arguments, system, workers)?);
             }
         }

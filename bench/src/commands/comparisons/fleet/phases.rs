@@ -52,7 +52,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     fn run_phases(&mut self) -> Outcome<()> {
-        let mut phases = self.arguments.phases_for(self.workers);
+        let mut phases = self.arguments.phases_for(self.system, self.workers);
         if phases.contains(&Phase::Restart) {
             self.restart_fleet()?;
             phases.retain(|phase| *phase != Phase::Restart);
