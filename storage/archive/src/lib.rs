@@ -45,6 +45,6 @@ pub use moment::Moment;
 pub use replaced::ChainCheck;
 pub use restore::RestorePlan;
 pub use time::{format_time, parse_duration, parse_time};
-pub use upkeep::{SHORT_PERIOD, Upkeep};
+pub use upkeep::{SHORT_PERIOD, Upkeep, UserCoverage};
 pub use users::{check_users_continue, first_fault_after, is_secured};
 pub use writer::{ArchiveWriter, Head, IntactChain};

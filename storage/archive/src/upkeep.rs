@@ -27,6 +27,20 @@ pub(crate) struct CheckPosition {
     pub(crate) checksum: u32,
 }
 
+/// Whether a run has archived the users that the quorum keeps in its log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum UserCoverage {
+    /// The quorum has no such users, or the operator archives without them.
+    #[default]
+    NotExpected,
+    /// The run has the users.
+    Archived,
+    /// An earlier run had the users, but the login can no longer read them.
+    Lost,
+}
+
 /// The part of a manifest that is about the archive instead of the log. Release 0.7.0 ignores it,
 /// and leaves it out of its own runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -42,6 +56,8 @@ pub struct Upkeep {
     pub gap_ms: i64,
     /// When a run last found damage, in milliseconds since the Unix epoch, or 0.
     pub damage_ms: i64,
+    /// Whether this run has the users. A loss is handed on to later chains too.
+    pub users: UserCoverage,
     /// Where the next run continues the check, unless it begins again at the newest file.
     pub(crate) next_check: Option<CheckPosition>,
 }

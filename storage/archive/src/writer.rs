@@ -6,7 +6,7 @@ use crate::error::ArchiveError;
 use crate::file::{NewFile, StoredFile};
 use crate::layout::{archive_id_of, chain_directories, file_directories, files, leading_number};
 use crate::manifest::{FILES_PER_DIRECTORY, Manifest};
-use crate::upkeep::{CheckPosition, SHORT_PERIOD};
+use crate::upkeep::{CheckPosition, SHORT_PERIOD, Upkeep};
 use quorate_storage::BackupMetadata;
 use std::path::Path;
 use std::time::Duration;
@@ -146,7 +146,10 @@ impl ArchiveWriter {
     fn succeed(&self, run: &mut Manifest, previous: Option<&Manifest>) {
         if let Some(previous) = previous {
             run.previous = Some(previous.link());
-            run.upkeep = previous.upkeep.clone();
+            run.upkeep = Upkeep {
+                users: run.upkeep.users,
+                ..previous.upkeep.clone()
+            };
             run.upkeep.advance(previous.ended_ms, run.ended_ms);
             run.upkeep.next_check = None;
             if run.leaves_gap_after(previous) {

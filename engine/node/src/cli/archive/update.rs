@@ -4,14 +4,14 @@ use super::continuity::{self, Continuity};
 use super::decision::{Facts, NewBase, decide};
 use super::increment::Increment;
 use super::replacement::{check_move, check_replacement, shares_an_address};
-use super::users::{added_access, lacks_users, omits_users};
+use super::users::{added_access, lacks_users, user_coverage};
 use super::{metrics, prune};
 use crate::cli::args::{BootstrapAddresses, UpdateArgs};
 use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command, unix_ms};
 use crate::cli::error::{CliError, invalid_request};
 use crate::cli::output::{ignore_broken_pipe, print_lines};
-use quorate_archive::{ArchiveWriter, BatchId, Head, Manifest, format_time};
+use quorate_archive::{ArchiveWriter, BatchId, Head, Manifest, UserCoverage, format_time};
 use quorate_client::Client;
 use quorate_format::{BatchHeader, Cleanup, StateMachineBatch};
 use quorate_host::signals;
@@ -86,10 +86,12 @@ fn update(args: &UpdateArgs) -> Result<(), CliError> {
              persists, add --new-base once"
         )));
     }
-    if let Some(Ok(chain)) = head.as_ref().map(|head| &head.chain)
-        && added.run > 0
-    {
-        check_users_are_kept(&writer, &chain.base, &added, &chain.metadata)?;
+    if added.upkeep.users == UserCoverage::Lost {
+        return Err(invalid_request(
+            "the new records are archived, but a restore will ask which users to take, because \
+             this login can no longer read them. Give it ALTER on the cluster again, or add \
+             --new-base once to go on without users",
+        ));
     }
     if let Some(path) = &args.metrics_file {
         metrics::write(path, &args.dir, &added).map_err(|error| {
@@ -105,26 +107,6 @@ fn update(args: &UpdateArgs) -> Result<(), CliError> {
         return Err(invalid_request(
             "the archive is updated, but some earlier moments cannot be restored. `quorate archive \
              verify` lists them",
-        ));
-    }
-    Ok(())
-}
-
-/// Fails if the `added` piece lacks the users that its `base` has, because a restore would refuse.
-fn check_users_are_kept(
-    writer: &ArchiveWriter,
-    base: &Manifest,
-    added: &Manifest,
-    earlier_metadata: &BackupMetadata,
-) -> Result<(), CliError> {
-    if earlier_metadata.state.access_tables.is_some()
-        && omits_users(&writer.read_metadata(added)?)
-        && !omits_users(&writer.read_metadata(base)?)
-    {
-        return Err(invalid_request(
-            "the new records are archived, but a restore will ask which users to take, because \
-             this login can no longer read them. Give it ALTER on the cluster again, or add \
-             --new-base once to go on without users",
         ));
     }
     Ok(())
@@ -198,7 +180,7 @@ impl Run<'_> {
         let Some(head) = self.head else {
             return self.add_base(client, &source, NewBase::default()).await;
         };
-        let (old, mut run) = (&head.manifest, new_manifest(&source));
+        let (old, mut run) = (&head.manifest, self.new_manifest(&source));
         let mut facts = self.initial_facts(head, &source, &run);
         let mut file = self.writer.new_file()?;
         if facts.is_same_history {
@@ -232,6 +214,26 @@ impl Run<'_> {
         Ok(Some(self.writer.add_piece(file, &metadata, run, head)?))
     }
 
+    /// Returns a manifest with the fields that do not depend on the batches.
+    fn new_manifest(&self, source: &BackupSource) -> Manifest {
+        let voters = source.metadata.voters.voters.iter();
+        let listeners = voters.flat_map(|voter| &voter.listeners);
+        let mut run = Manifest {
+            cluster_id: source.metadata.cluster_id.clone(),
+            history_id: source.history_id.cast_unsigned(),
+            voter_addresses: listeners.map(|one| one.endpoint.to_string()).collect(),
+            client_addresses: source.client_addresses.clone(),
+            epoch: source.epoch.0,
+            log_end: continuity::log_end(&source.epochs),
+            ..Manifest::default()
+        };
+        // With --new-base, the operator accepts that the users are missing.
+        let previous = self.head.filter(|_| !self.args.new_base);
+        let coverage = previous.map(|head| head.manifest.upkeep.users);
+        run.upkeep.users = user_coverage(&source.metadata, coverage.unwrap_or_default());
+        run
+    }
+
     /// Returns the facts that are known before any batch has been read.
     fn initial_facts(&self, head: &Head, source: &BackupSource, new: &Manifest) -> Facts {
         let (old, after) = (&head.manifest, &source.metadata);
@@ -256,7 +258,7 @@ impl Run<'_> {
         source: &BackupSource,
         base: NewBase,
     ) -> Result<Option<Manifest>, CliError> {
-        let mut run = new_manifest(source);
+        let mut run = self.new_manifest(source);
         match self.head.map(|head| &head.manifest) {
             Some(old) if base.is_new_timeline => {
                 check_replacement(self.args, old, &run, source.is_restored)?;
@@ -309,21 +311,6 @@ fn warn_of_missing_users(metadata: &BackupMetadata) {
              files, keep a copy of those. If they are in the log, give this login ALTER on the \
              cluster"
         );
-    }
-}
-
-/// Returns a manifest with the fields that do not depend on the batches.
-fn new_manifest(source: &BackupSource) -> Manifest {
-    let voters = source.metadata.voters.voters.iter();
-    let listeners = voters.flat_map(|voter| &voter.listeners);
-    Manifest {
-        cluster_id: source.metadata.cluster_id.clone(),
-        history_id: source.history_id.cast_unsigned(),
-        voter_addresses: listeners.map(|one| one.endpoint.to_string()).collect(),
-        client_addresses: source.client_addresses.clone(),
-        epoch: source.epoch.0,
-        log_end: continuity::log_end(&source.epochs),
-        ..Manifest::default()
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::replacement::shares_an_address;
 use quorate_archive::{
-    ArchiveError, Catalog, Manifest, RestorePlan, check_users_continue, format_time, is_secured,
+    ArchiveError, Catalog, Manifest, RestorePlan, UserCoverage, check_users_continue, format_time,
+    is_secured,
 };
 use quorate_security::{BackupAccessSummary, describe_added_access};
 use quorate_storage::BackupMetadata;
@@ -94,6 +95,17 @@ pub(super) fn lacks_users(metadata: &BackupMetadata) -> bool {
 pub(super) fn omits_users(metadata: &BackupMetadata) -> bool {
     let tables = metadata.state.access_tables.as_deref();
     BackupAccessSummary::from_tables(tables).is_omitted_from_backup
+}
+
+/// Returns the coverage of a run with `metadata` that follows a run with the coverage `previous`.
+pub(super) fn user_coverage(metadata: &BackupMetadata, previous: UserCoverage) -> UserCoverage {
+    if has_users(metadata) {
+        UserCoverage::Archived
+    } else if omits_users(metadata) && previous != UserCoverage::NotExpected {
+        UserCoverage::Lost
+    } else {
+        UserCoverage::NotExpected
+    }
 }
 
 /// Says which logins a restore brings back. `newest_ms` is the time at which these users were

@@ -209,6 +209,16 @@ fn runs_that_may_not_read_the_users_do_not_hide_those_of_earlier_runs() -> TestR
             ["alice"]
         );
     }
+
+    // A base that the archiver starts by itself must not hide the loss, or prune the users.
+    for _ in 0..4 {
+        let failed = archive.update_with(&nodes, &[], &["--keep=1ms"]);
+        assert!(failed.stderr.contains("can no longer read"), "{failed:?}");
+    }
+    let choice = ["--users-of-chain=1"];
+    assert_eq!(users_of_first_chain(&archive, &choice), ["alice"]);
+    archive.update_from(&nodes, &["--new-base"]);
+    archive.update_from(&nodes, &[]);
     Ok(())
 }
 
