@@ -212,7 +212,7 @@ fn runs_that_may_not_read_the_users_do_not_hide_those_of_earlier_runs() -> TestR
 
     // A base that the archiver starts by itself must not hide the loss, or prune the users.
     for _ in 0..4 {
-        let failed = archive.update_with(&nodes, &[], &["--keep=1ms"]);
+        let failed = archive.update_with(&nodes, &["--keep=1ms"], &[]);
         assert!(failed.stderr.contains("can no longer read"), "{failed:?}");
     }
     let choice = ["--users-of-chain=1"];
