@@ -246,7 +246,7 @@ fn normalize(mut response: ApiResponse) -> ApiResponse {
     response
 }
 
-/// Returns whether the responses to the last request show only the one intended difference. After
+/// Returns whether the responses to the last request show only the one lasting difference. After
 /// its leader has resigned, a Quorate follower grants pre-votes, whereas Kafka refuses them.
 fn is_intended_difference(script: &[ApiRequest], ours: &ApiResponse, theirs: &ApiResponse) -> bool {
     let has_resigned =
@@ -267,6 +267,47 @@ fn is_intended_difference(script: &[ApiRequest], ours: &ApiResponse, theirs: &Ap
         _ => false,
     };
     has_resigned && is_pre_vote && without_grant(ours) == without_grant(theirs)
+}
+
+/// Returns whether the last request is a pre-vote, and another candidate has asked for a real vote
+/// in the same epoch.
+fn is_pre_vote_of_a_rival(script: &[ApiRequest]) -> bool {
+    let mut votes = script.iter().rev().map(|request| match request {
+        ApiRequest::Vote(vote) => Some(&vote.topics[0].partitions[0]),
+        _ => None,
+    });
+    let Some(last) = votes.next().flatten().filter(|last| last.pre_vote) else {
+        return false;
+    };
+    votes.flatten().any(|earlier| {
+        !earlier.pre_vote
+            && earlier.replica_epoch == last.replica_epoch
+            && earlier.replica_id != last.replica_id
+    })
+}
+
+fn is_granted(response: &ApiResponse) -> bool {
+    let ApiResponse::Vote(vote) = response else {
+        return false;
+    };
+    let mut partitions = vote.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.any(|partition| partition.vote_granted)
+}
+
+/// Returns the responses of Quorate and Kafka to the last request of the script.
+///
+/// After a vote, Quorate refuses the pre-votes of a rival for twice the time that storing the vote
+/// took. Such a pre-vote is repeated, so that the comparison does not depend on the disk's speed.
+fn ask_both([quorate, kafka]: &mut [Peer; 2], script: &[ApiRequest]) -> [ApiResponse; 2] {
+    let request = script.last().expect("a script with a request");
+    let mut ours = quorate.ask(request);
+    let theirs = kafka.ask(request);
+    if is_pre_vote_of_a_rival(script) && is_granted(&theirs) && !is_granted(&ours) {
+        ours = wait_for("Quorate grants the pre-vote of a rival", || {
+            Some(quorate.ask(request)).filter(is_granted)
+        });
+    }
+    [ours, theirs].map(normalize)
 }
 
 /// Starts voter 1 of three. Kafka and Quorate get the same configuration, except for `more`.
@@ -323,9 +364,9 @@ fn kafka_and_quorate_give_the_same_responses_to_the_same_scripts() -> TestResult
         let script: Vec<_> = std::iter::once(first)
             .chain(rest.collect::<Vec<_>>())
             .collect();
-        for (step, request) in script.iter().enumerate() {
-            let [ours, theirs] = nodes.each_mut().map(|node| normalize(node.ask(request)));
+        for step in 0..script.len() {
             let script = &script[..=step];
+            let [ours, theirs] = ask_both(&mut nodes, script);
             if ours != theirs && !is_intended_difference(script, &ours, &theirs) {
                 different.push(format!(
                     "script {number}, step {step}: {script:#?}\nours: {ours:?}\nKafka's: {theirs:?}"
