@@ -24,10 +24,11 @@ async fn contender_waits_for_the_owners_ttl_unless_the_lock_is_released_or_dropp
     let token = first.token();
     let fence = first.fence();
     first.release().await?;
-    assert_eq!(
-        failure_of(client.write(&[Write::put("a", "").only_if(fence)]).await),
-        (0, None)
-    );
+    let (failed_write, new_token) =
+        failure_of(client.write(&[Write::put("a", "").only_if(fence)]).await);
+    assert_eq!(failed_write, 0);
+    // The cancelled call keeps its place for a moment, and may have claimed the free lock.
+    assert!(new_token.is_none_or(|new_token| new_token > token));
     for owner in ["second", "third"] {
         let next = timeout(WAIT_TIMEOUT, client.lock("job", owner, s(600))).await??;
         assert!(next.is_held() && next.token() > token);
