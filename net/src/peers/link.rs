@@ -158,8 +158,10 @@ pub(super) enum SourceState {
     Fallback,
     /// The source is dialled first, because the name has not led to the process.
     Preferred,
-    /// The name leads to the process, or the source does not.
+    /// The name leads to the process.
     Unused,
+    /// The source did not lead to the process at this time.
+    Failed(Instant),
 }
 
 /// Strips Quorate extensions from a request. Returns `None` if Kafka has no equivalent request.

@@ -8,15 +8,29 @@
 
 use super::Peers;
 use super::link::{Link, LinkState, Source, SourceState};
-use quorate_raft::{Instant, NodeId};
+use quorate_raft::Instant;
 use quorate_wire::describe_cluster::VoterSource;
 use std::net::{IpAddr, SocketAddr};
 
 /// How long a link with a fallback waits for an address before it tries the next one.
 const CONNECT_PATIENCE_MS: u64 = 250;
 
+/// How long a source that has failed is left alone. Meanwhile, links wait for a slow name.
+const RETRY_DELAY_MS: u64 = 5_000;
+
 /// The maximum number of sources that are taken from one report.
 const REPORTED_SOURCES_MAX: usize = 64;
+
+impl Source {
+    /// Returns whether a report about the process `start_id` makes this source a fallback anew.
+    ///
+    /// A failure may be transient, and the source may be the only way to a voter that is needed for
+    /// a majority. Only a process that is still connected is reported, and so retried.
+    fn is_replaced_by_report(&self, now: Instant, start_id: u64) -> bool {
+        self.process_start_id != start_id
+            || matches!(self.state, SourceState::Failed(at) if now.ms_since(at) >= RETRY_DELAY_MS)
+    }
+}
 
 impl Link {
     /// Returns whether the link's current socket goes to the source of its peer.
@@ -36,7 +50,8 @@ impl Peers {
                 continue;
             };
             let known = self.voter_sources.get(&source.node_id);
-            let is_new = known.is_none_or(|known| known.process_start_id != process_start_id);
+            let is_new =
+                known.is_none_or(|known| known.is_replaced_by_report(self.now, process_start_id));
             if is_new && source.node_id >= 0 && !ip.is_unspecified() {
                 let state = SourceState::Fallback;
                 let new = Source {
@@ -53,7 +68,7 @@ impl Peers {
     pub(super) fn add_source_address(&mut self, index: usize, addresses: &mut Vec<SocketAddr>) {
         let link = self.links[index].as_mut().expect("it is being opened");
         let is_useful = |source: &&Source| {
-            source.state != SourceState::Unused
+            matches!(source.state, SourceState::Fallback | SourceState::Preferred)
                 && link.peer.endpoint.host.parse::<IpAddr>().is_err()
                 && addresses.iter().all(|address| address.ip() != source.ip)
         };
@@ -94,7 +109,7 @@ impl Peers {
     pub(super) fn on_connect_failed(&mut self, index: usize) {
         let link = self.links[index].as_ref().expect("checked by the caller");
         if link.is_using_source() {
-            self.set_source_state(link.peer.id, SourceState::Unused);
+            self.set_source_state(index, SourceState::Failed(self.now));
         }
     }
 
@@ -102,23 +117,31 @@ impl Peers {
     /// unknown node. Returns `false` if the link has dialled a source in vain.
     pub(super) fn verify_source(&mut self, index: usize, reached_start_id: Option<u64>) -> bool {
         let link = self.links[index].as_ref().expect("checked by the caller");
-        let (id, is_using_source) = (link.peer.id, link.is_using_source());
+        let is_using_source = link.is_using_source();
         let Some(source) = link.source else {
             return true;
         };
         let is_expected = reached_start_id == Some(source.process_start_id);
-        // The source has worked, or the name has failed.
         let state = if is_expected == is_using_source {
+            // The source has worked, or the name has failed.
             SourceState::Preferred
+        } else if is_using_source {
+            SourceState::Failed(self.now)
         } else {
             SourceState::Unused
         };
-        self.set_source_state(id, state);
+        self.set_source_state(index, state);
         is_expected || !is_using_source
     }
 
-    fn set_source_state(&mut self, id: NodeId, state: SourceState) {
-        if let Some(source) = self.voter_sources.get_mut(&id) {
+    /// Records what a link has found out about its source. That says nothing about the source of a
+    /// newer process, which may have been reported since the link was opened.
+    fn set_source_state(&mut self, index: usize, state: SourceState) {
+        let link = self.links[index].as_ref().expect("checked by the caller");
+        if let Some(tried) = link.source
+            && let Some(source) = self.voter_sources.get_mut(&link.peer.id)
+            && source.process_start_id == tried.process_start_id
+        {
             source.state = state;
         }
     }

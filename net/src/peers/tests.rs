@@ -3,6 +3,7 @@
 mod distance;
 mod forward;
 mod names;
+mod sources;
 
 use super::*;
 use quorate_raft::{DirectoryId, EndQuorumEpochRequest, Epoch, VoterSet};
@@ -113,9 +114,13 @@ fn listen() -> (TcpListener, SocketAddr) {
 
 /// Reserves a port that refuses connections.
 fn bound() -> (OwnedFd, SocketAddr) {
+    bound_to([127, 0, 0, 1])
+}
+
+fn bound_to(ip: [u8; 4]) -> (OwnedFd, SocketAddr) {
     use rustix::net::{AddressFamily, SocketType, bind, getsockname, socket};
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
-    bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    bind(&socket, &SocketAddr::from((ip, 0))).unwrap();
     let address = getsockname(&socket).unwrap().try_into().unwrap();
     (socket, address)
 }
