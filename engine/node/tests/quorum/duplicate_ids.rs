@@ -39,8 +39,10 @@ fn acl_change_fails_while_a_node_duplicates_the_leaders_id_in_a_static_quorum() 
     )?;
     voters.set(3, &setting)?;
     voters.start(3)?;
+    // The duplicate takes itself for the leader after a restart. It resigns, which may cause an
+    // election.
     wait_for("the leader refuses it", || {
-        let problems = voters.describe(leader)?.problems;
+        let problems = voters.try_leader()?.problems;
         problems
             .iter()
             .any(|one| one.kind == "refused")
