@@ -18,6 +18,8 @@ fn a_commit_stays_within_its_budget_of_system_calls_and_allocations() {
     for (role, calls) in [(0, 5.7), (1, 3.7)] {
         let count = |key: &str| rows[role][key].as_f64().expect("valgrind is installed");
         assert!((1.0..calls).contains(&count("calls")), "{rows}");
+        // Timers allocate, so a count of zero would mean that the profile was misread.
+        assert!(count("allocations") > 0.0, "{rows}");
         assert!(count("marginal_allocations") < 0.8, "{rows}");
     }
 }

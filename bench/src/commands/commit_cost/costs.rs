@@ -5,6 +5,7 @@
 //! allocations come from a second run under callgrind, because virtual machines often have no
 //! hardware counters.
 
+mod allocations;
 mod driver;
 
 use crate::clients::load;
@@ -15,6 +16,7 @@ use crate::measure::{Outcome, Plan, output};
 use crate::systems::processes::capture_stdout;
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::scratch::scratch_dir;
+use allocations::Calls;
 use driver::Workload;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};
@@ -27,11 +29,13 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 /// A shell script that runs a node under callgrind. It expects a symlink named `program` in its own
-/// directory.
+/// directory. The profile names the call path of each allocation.
 const CALLGRIND_SCRIPT: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
 [ "$1" = server ] || exec ./program "$@"
 exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no --fair-sched=yes \
+  --separate-callers40=malloc --separate-callers40=calloc --separate-callers40=realloc \
+  --separate-callers40=posix_memalign \
   --callgrind-out-file=%p ./program "$@"
 "#;
 
@@ -49,8 +53,6 @@ const STABLE_COUNT_SETTINGS: [&str; 6] = [
 /// The fewest commits in a profile. The timers of two equally long runs cancel out only roughly,
 /// and the remainder is divided by the number of commits, so a slow machine must run for longer.
 const PROFILED_COMMITS_MIN: f64 = 500.0;
-
-const ALLOC_FUNCTIONS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memalign"];
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -87,8 +89,8 @@ pub(crate) struct Row {
     /// The number of user-space instructions per commit.
     pub(crate) instructions: Option<f64>,
     pub(crate) allocations: Option<f64>,
-    /// The allocations that one more commit adds. `allocations` also includes those of timers,
-    /// whose number per commit rises on a slow machine.
+    /// The allocations that one more commit adds. `allocations` also includes those of timers and
+    /// speed probes, whose number per commit rises on a slow machine.
     pub(crate) marginal_allocations: Option<f64>,
 }
 
@@ -226,9 +228,12 @@ fn run_callgrind(
         let busy = raft_thread_profile(dir, process, 1)?;
         let slow = raft_thread_profile(dir, process, 2)?;
         row.instructions = Some(parse_field(&busy, "totals:")? / commits);
-        row.allocations = Some(count_allocs(&busy) / commits);
-        row.marginal_allocations = (commits > fewer_commits)
-            .then(|| (count_allocs(&busy) - count_allocs(&slow)) / (commits - fewer_commits));
+        let (busy_calls, slow_calls) = (Calls::parse(&busy), Calls::parse(&slow));
+        row.allocations = Some(busy_calls.allocations() / commits);
+        let added =
+            busy_calls.allocations_without_probes() - slow_calls.allocations_without_probes();
+        row.marginal_allocations =
+            (commits > fewer_commits).then(|| added / (commits - fewer_commits));
         fs::write(dir.join(&row.role), busy)?;
     }
     Ok(())
@@ -244,17 +249,4 @@ fn raft_thread_profile(dir: &Path, process: u32, dump: u32) -> Outcome<String> {
         .filter_map(|file| fs::read_to_string(file.path()).ok())
         .find(|text| text.contains("quorate_replica::replica") || text.contains("RaftLoop"));
     Ok(profile.ok_or("callgrind wrote no profile of the raft thread")?)
-}
-
-/// Returns the number of allocator calls in a callgrind profile.
-fn count_allocs(profile: &str) -> f64 {
-    let pairs = profile.lines().zip(profile.lines().skip(1));
-    let calls = pairs.filter(|(callee, _)| {
-        callee
-            .strip_prefix("cfn=")
-            .is_some_and(|name| ALLOC_FUNCTIONS.contains(&name))
-    });
-    calls
-        .flat_map(|(_, count)| parse_field(count, "calls="))
-        .sum()
 }
