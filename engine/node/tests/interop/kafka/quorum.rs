@@ -410,10 +410,16 @@ impl Quorum {
         for id in self.ids() {
             let log = self.voters.log(id);
             let mut errors = log.lines().filter(|line| line.contains(" ERROR "));
-            // Quorate sends these requests, which Kafka's raft server advertises but does not
-            // implement.
-            let unserved = ["apiKey=DESCRIBE_QUORUM", "apiKey=UPDATE_RAFT_VOTER"];
-            let error = errors.find(|line| !unserved.iter().any(|api| line.contains(api)));
+            let expected = [
+                // Quorate sends these requests, which Kafka's raft server advertises but does not
+                // implement.
+                "apiKey=DESCRIBE_QUORUM",
+                "apiKey=UPDATE_RAFT_VOTER",
+                // A Quorate follower responds so while its write of the election state is slow.
+                // Kafka logs the response and sends the request again.
+                "Unexpected error REQUEST_TIMED_OUT in BEGIN_QUORUM_EPOCH",
+            ];
+            let error = errors.find(|line| !expected.iter().any(|text| line.contains(text)));
             assert_eq!(error, None, "voter {id}, {:?}", self.kind(id));
         }
         Ok(())
