@@ -262,20 +262,14 @@ fn is_intended_difference(script: &[ApiRequest], ours: &ApiResponse, theirs: &Ap
         }
         response
     };
-    let is_pre_vote = match script.last() {
-        Some(ApiRequest::Vote(vote)) => vote.topics[0].partitions[0].pre_vote,
-        _ => false,
-    };
+    let is_pre_vote = (script.last().and_then(vote_partition)).is_some_and(|vote| vote.pre_vote);
     has_resigned && is_pre_vote && without_grant(ours) == without_grant(theirs)
 }
 
 /// Returns whether the last request is a pre-vote, and another candidate has asked for a real vote
 /// in the same epoch.
 fn is_pre_vote_of_a_rival(script: &[ApiRequest]) -> bool {
-    let mut votes = script.iter().rev().map(|request| match request {
-        ApiRequest::Vote(vote) => Some(&vote.topics[0].partitions[0]),
-        _ => None,
-    });
+    let mut votes = script.iter().rev().map(vote_partition);
     let Some(last) = votes.next().flatten().filter(|last| last.pre_vote) else {
         return false;
     };
@@ -284,6 +278,13 @@ fn is_pre_vote_of_a_rival(script: &[ApiRequest]) -> bool {
             && earlier.replica_epoch == last.replica_epoch
             && earlier.replica_id != last.replica_id
     })
+}
+
+fn vote_partition(request: &ApiRequest) -> Option<&vote::VotePartition> {
+    match request {
+        ApiRequest::Vote(vote) => Some(&vote.topics[0].partitions[0]),
+        _ => None,
+    }
 }
 
 fn is_granted(response: &ApiResponse) -> bool {
