@@ -237,22 +237,32 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
 
 #[test]
 fn size_based_retention_removes_old_records() -> TestResult {
+    const SEGMENT_BYTES: u64 = 65_536;
+    const RETENTION_BYTES: u64 = 200_000;
     let voters = voters(3)
-        .setting("internal.metadata.log.segment.bytes=65536")
+        .setting(format!(
+            "internal.metadata.log.segment.bytes={SEGMENT_BYTES}"
+        ))
         .start()?;
     let settings = [
         "conditions=off",
         "cleanup.policy=delete",
-        "retention.bytes=200000",
+        &format!("retention.bytes={RETENTION_BYTES}"),
+        // Otherwise the records would expire by their old timestamps.
+        "retention.ms=-1",
     ];
     set_policy(&voters, &settings).expect_success();
     append(&voters, 0..100, &mut State::new());
+    let log_bytes = |id| status(&voters, id)?["quorum"]["log"]["bytes"].as_u64();
     for id in 1..=3 {
         wait_for("old records to go", || {
-            (log_start(&voters, id)? > 1_000).then_some(())
+            let is_small = log_bytes(id)? < RETENTION_BYTES + SEGMENT_BYTES;
+            (is_small && log_start(&voters, id)? > 1_000).then_some(())
         });
     }
     let leader = voters.leader()?.leader_id;
+    let kept_bytes = log_bytes(leader);
+    assert!(kept_bytes >= Some(RETENTION_BYTES), "{kept_bytes:?}");
     let mut client = RawClient::connect(&voters.address(leader))?;
     assert_eq!(client.fetch(0, 0)?.error, 1, "OFFSET_OUT_OF_RANGE");
     let first = run(voters.client(&["tail"]), "", WAIT_TIMEOUT).expect_success();

@@ -309,7 +309,9 @@ fn caught_up_consumer_continues_after_the_restored_records_expire() -> TestResul
     set("cleanup.policy=delete");
     set("retention.ms=500");
     wait_for("retention", || {
-        run_client(&voters, &["tail"]).is_empty().then_some(())
+        // The command fails if retention removes the records that it is about to read.
+        let tail = run(voters.client(&["tail"]), "", WAIT_TIMEOUT);
+        (tail.status.success() && tail.stdout.is_empty()).then_some(())
     });
     set("retention.ms=3600000");
     voters.append(&lines("new", 5))?;
