@@ -63,7 +63,7 @@ use tokio::task::JoinSet;
 const CONNECTIONS_MAX: u64 = 16_384;
 
 /// The function that writes the backup of `--from-archive`, if that flag is set.
-type ArchiveBackup<'a> = Option<&'a Arc<BackupWriter<'static>>>;
+type ArchiveBackup<'a> = Option<&'a Arc<BackupWriter>>;
 
 pub fn run(flags: &Flags, archive: ArchiveBackup<'_>) -> Result<(), Box<dyn Error>> {
     // A blocked reader of stderr must not block the node.

@@ -159,7 +159,7 @@ impl Config {
     /// [`restore_if_empty`](Self::restore_if_empty), a node that meets a voter with a log joins it.
     /// If it had restored the backup by then, it stops with an error and joins at its next start.
     #[doc(hidden)]
-    pub fn restore_on_demand(self, write: Arc<BackupWriter<'static>>) -> Self {
+    pub fn restore_on_demand(self, write: Arc<BackupWriter>) -> Self {
         Self {
             empty_directory_action: EmptyDirectoryAction::RestoreOnDemand(write),
             ..self.found_with_all()

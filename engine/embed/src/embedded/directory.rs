@@ -23,7 +23,7 @@ pub(super) enum EmptyDirectoryAction {
     Format,
     Restore(PathBuf),
     /// Restore tentatively, or format if another voter has a log.
-    RestoreOnDemand(Arc<BackupWriter<'static>>),
+    RestoreOnDemand(Arc<BackupWriter>),
 }
 
 pub(super) fn prepare_data_directory(
@@ -50,7 +50,7 @@ pub(super) fn prepare_data_directory(
     }
     let was_restoring = has_unconfirmed_restore(dir);
     let source = match if_empty {
-        EmptyDirectoryAction::RestoreOnDemand(write) => Some(RestoreSource::OnDemand(&**write)),
+        EmptyDirectoryAction::RestoreOnDemand(write) => Some(RestoreSource::OnDemand(write)),
         _ => None,
     };
     restore_from_source(config, source, Some(spec))?;

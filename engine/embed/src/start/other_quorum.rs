@@ -22,8 +22,12 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Timeout for querying peers at startup. Only hung nodes take this long.
-const PEER_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time for which each start waits for the cluster ids of its peers. It is short, because a
+/// hung peer delays the start by that much.
+const CLUSTER_ID_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time for which an empty node waits for a voter with a log. It covers the name lookup, TLS
+/// and the login on a distant link or a busy host.
+const VOTER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Compares `cluster_id` with that of the configured peers, and succeeds as soon as one matches.
 ///
@@ -37,7 +41,7 @@ pub(super) fn check_peer_cluster_ids(
 ) -> Result<(), ServerError> {
     let listed = configured_nodes(config);
     let mut voters = BTreeSet::new();
-    for (id, found) in query_peer_cluster_ids(config, security) {
+    for (id, found) in query_peer_cluster_ids(config, security, CLUSTER_ID_TIMEOUT) {
         if found == cluster_id {
             return Ok(());
         }
@@ -55,7 +59,7 @@ pub(super) fn find_bootstrapped_voter(
     config: &ServerConfig,
     security: &ClientSecurity,
 ) -> Option<NodeId> {
-    query_peer_cluster_ids(config, security)
+    query_peer_cluster_ids(config, security, VOTER_SEARCH_TIMEOUT)
         .next()
         .map(|(id, _)| id)
 }
@@ -73,6 +77,7 @@ fn configured_nodes(config: &ServerConfig) -> Vec<(NodeId, &Endpoint)> {
 fn query_peer_cluster_ids(
     config: &ServerConfig,
     security: &ClientSecurity,
+    timeout: Duration,
 ) -> impl Iterator<Item = (NodeId, String)> {
     let listed = configured_nodes(config);
     let own = &config.raft_listener().advertised;
@@ -82,13 +87,13 @@ fn query_peer_cluster_ids(
         let security = security.clone();
         let sender = sender.clone();
         // No thread is joined: the look-up of a name has no time limit.
-        let ask = move || _ = sender.send((id, query_cluster_id(&endpoint, &security)));
+        let ask = move || _ = sender.send((id, query_cluster_id(&endpoint, &security, timeout)));
         let _ = thread::Builder::new().name("cluster".into()).spawn(ask);
     }
     let begun = Instant::now();
     let next = move || {
         responses
-            .recv_timeout(PEER_QUERY_TIMEOUT.saturating_sub(begun.elapsed()))
+            .recv_timeout(timeout.saturating_sub(begun.elapsed()))
             .ok()
     };
     std::iter::from_fn(next).filter_map(|(id, found)| Some((id, found?)))
@@ -108,10 +113,14 @@ fn address_matches_voter_set(config: &ServerConfig) -> bool {
         && (record.voters.voters().len() > 1 || config.voters.is_empty())
 }
 
-fn query_cluster_id(endpoint: &Endpoint, security: &ClientSecurity) -> Option<String> {
+fn query_cluster_id(
+    endpoint: &Endpoint,
+    security: &ClientSecurity,
+    timeout: Duration,
+) -> Option<String> {
     let Endpoint { host, port } = endpoint;
     let mut client =
-        BlockingClient::connect(host, *port, "quorate-start", PEER_QUERY_TIMEOUT, security).ok()?;
+        BlockingClient::connect(host, *port, "quorate-start", timeout, security).ok()?;
     let request = ApiRequest::DescribeCluster(DescribeClusterRequest {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()

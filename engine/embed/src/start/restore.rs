@@ -15,12 +15,18 @@
 //!
 //! The backup from an archive is written only when a restore is due. So a node that has data, or
 //! finds a voter with a log, starts even if the archive is unreachable or has pruned the moment.
+//! A node that is reading the archive keeps asking the voters, and joins as soon as it finds one.
+
+mod on_demand;
+
+pub use on_demand::BackupWriter;
 
 use super::directory;
 use super::error::ServerError;
 use super::other_quorum::find_bootstrapped_voter;
 use super::security::security_error;
 use crate::loops::raft_loop::LoopError;
+use on_demand::ScratchDir;
 use quorate_config::ServerConfig;
 use quorate_config::format::{FormatError, Meta, is_written_by_restore, log_file_names};
 use quorate_config::meta_properties::{FILE_NAME, FROM_QUORUM, sync_dir, write_durably};
@@ -36,8 +42,8 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
-use std::panic::RefUnwindSafe;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::sync::Arc;
 
 /// The marker file. It holds the hash of a tentatively restored backup, or one of the words below.
 const MARKER_FILE_NAME: &str = "quorate-restoring";
@@ -46,12 +52,6 @@ const MARKER_FILE_NAME: &str = "quorate-restoring";
 const UNFINISHED_MARKER: &str = "unfinished";
 /// The running node has met a voter with a log.
 const ABANDONED_MARKER: &str = "abandoned";
-/// The directory in which a [`BackupWriter`] works, inside the data directory. Its name must not
-/// end with `.tmp`, which is the marker's name while that is written.
-const SCRATCH_DIR_NAME: &str = "quorate-restoring.dir";
-
-/// A function that writes a backup to the given path. It may leave other files next to that one.
-pub type BackupWriter<'a> = dyn Fn(&Path) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'a;
 
 /// The place from which a start gets its backup.
 #[derive(Clone, Copy)]
@@ -59,7 +59,7 @@ pub enum RestoreSource<'a> {
     /// An existing backup file.
     File(&'a Path),
     /// A function that is called only if a restore is due.
-    OnDemand(&'a BackupWriter<'a>),
+    OnDemand(&'a Arc<BackupWriter>),
 }
 
 impl RestoreSource<'_> {
@@ -70,35 +70,6 @@ impl RestoreSource<'_> {
             Self::File(_) => "--from",
             Self::OnDemand(_) => "--from-archive",
         }
-    }
-}
-
-/// A directory that is removed when this value is dropped.
-struct ScratchDir(PathBuf);
-
-impl ScratchDir {
-    /// Removes what a killed start has left, but does not create the directory yet.
-    fn cleared(data_dir: &Path) -> Self {
-        let path = data_dir.join(SCRATCH_DIR_NAME);
-        let _ = fs::remove_dir_all(&path);
-        Self(path)
-    }
-
-    fn write_backup(&self, write: &BackupWriter<'_>) -> Result<PathBuf, ServerError> {
-        let path = self.0.join("backup");
-        directory::create(&self.0)?;
-        write(&path).map_err(|cause| {
-            ServerError::wrap_io_error("restore the archive")(io::Error::other(format!(
-                "{cause}. The data directory is empty, and no other voter with a log responds"
-            )))
-        })?;
-        Ok(path)
-    }
-}
-
-impl Drop for ScratchDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -157,17 +128,22 @@ pub fn restore_from_source(
     }
     let is_complete =
         meta.is_some() && marker.is_some_and(|state| !state.starts_with(UNFINISHED_MARKER));
-    let joins = marker == Some(ABANDONED_MARKER) || has_running_quorum(config)?;
-    let Some(source) = source.filter(|_| !joins) else {
+    let mut joins = marker == Some(ABANDONED_MARKER) || has_running_quorum(config)?;
+    let backup = match source.filter(|_| !joins) {
+        None => None,
+        Some(RestoreSource::File(path)) => Some(path.to_owned()),
+        Some(RestoreSource::OnDemand(write)) => {
+            let written = scratch.write_backup_unless(write, || has_running_quorum(config))?;
+            joins = written.is_none();
+            written
+        }
+    };
+    let Some(backup) = &backup else {
         if marker.is_some() && (joins || !is_complete) {
             discard_log_and_identity(config).map_err(cannot_write)?;
             remove_file(dir, MARKER_FILE_NAME).map_err(cannot_write)?;
         }
         return Ok(());
-    };
-    let backup = &match source {
-        RestoreSource::File(path) => path.to_owned(),
-        RestoreSource::OnDemand(write) => scratch.write_backup(write)?,
     };
     let hash = match check_backup(backup, spec) {
         Ok(hash)

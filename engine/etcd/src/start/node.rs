@@ -94,7 +94,7 @@ pub fn start(
         mut config,
         peer_tls,
     }: EngineSetup,
-    archive: Option<&Arc<BackupWriter<'static>>>,
+    archive: Option<&Arc<BackupWriter>>,
     machine: EtcdStateMachine,
 ) -> Result<Node<EtcdStateMachine>, Box<dyn Error>> {
     let files = layout.engine_dir(dir);

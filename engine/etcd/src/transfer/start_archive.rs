@@ -19,7 +19,7 @@ const CHOICE_FLAGS: [&str; 3] = ["archive-id", "chain", "users-of-chain"];
 /// Returns the function that writes the backup of `--from-archive`, if that flag is set.
 ///
 /// Only that function checks the values, so that they cannot stop a member that has data.
-pub fn archive_backup_writer(flags: &Flags) -> Result<Option<Arc<BackupWriter<'static>>>, String> {
+pub fn archive_backup_writer(flags: &Flags) -> Result<Option<Arc<BackupWriter>>, String> {
     let value = |name: &str| Some(flags.get_str(name).to_owned()).filter(|text| !text.is_empty());
     let word = |name: &&str| Some(format!("--{name}={}", value(name)?));
     let Some(archive) = value("from-archive") else {

@@ -20,7 +20,9 @@ use super::error::Failure;
 use super::output::print_lines;
 use moment::{plan_moment, read_catalog};
 use quorate_archive::{ChainCheck, is_bucket};
+use quorate_engine::BackupWriter;
 use std::path::Path;
+use std::sync::Arc;
 use users::{choose_users, describe_users};
 
 pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
@@ -42,17 +44,18 @@ pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
     }
 }
 
-/// Writes the backup `file` for `quorate start --from-archive`.
-pub(super) fn restore_for_start(
-    args: &StartArchiveArgs,
-    archive: &Path,
-    file: &Path,
-) -> Result<(), String> {
-    let moment = args.moment_args(archive)?;
-    let check: ChainCheck<'_> =
-        &|catalog, chain| catalog.check_not_replaced(chain, args.replace_cluster.as_deref());
-    restore(&moment, file, args.old_users, args.users_of_chain, check)
-        .map_err(|failure| failure.code_and_message().1)
+/// Returns the function that writes the backup of `quorate start --from-archive`, if that flag is
+/// set.
+pub(super) fn backup_writer_for_start(args: &StartArchiveArgs) -> Option<Arc<BackupWriter>> {
+    let archive = args.from_archive.clone()?;
+    let args = args.clone();
+    Some(Arc::new(move |file: &Path| {
+        let moment = args.moment_args(&archive)?;
+        let check: ChainCheck<'_> =
+            &|catalog, chain| catalog.check_not_replaced(chain, args.replace_cluster.as_deref());
+        restore(&moment, file, args.old_users, args.users_of_chain, check)
+            .map_err(|failure| failure.code_and_message().1)
+    }))
 }
 
 fn restore(

@@ -31,8 +31,7 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
     let has_own_listeners = args.listen.is_some() || args.config.is_none();
     let dir = config.log_dir.clone();
     let backup = command.from.as_deref().map(quorate_properties::with_home);
-    let write_backup = (command.archive.from_archive.as_deref())
-        .map(|place| move |file: &Path| archive::restore_for_start(&command.archive, place, file));
+    let write_backup = archive::backup_writer_for_start(&command.archive);
     let source = match &write_backup {
         Some(write) => Some(RestoreSource::OnDemand(write)),
         None => backup.as_deref().map(RestoreSource::File),

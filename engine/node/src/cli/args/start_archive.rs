@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 const NO_MOMENT: &str = "--from-archive needs --time or --before-offset, so that all voters \
     restore the same moment. For the newest state, give the current time";
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Restore from an archive")]
 #[command(group = ArgGroup::new("moment").requires("from_archive"))]
 pub(in crate::cli) struct StartArchiveArgs {

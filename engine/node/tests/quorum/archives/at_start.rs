@@ -6,6 +6,7 @@ use super::users::{WITH_ACLS, WITHOUT_LOGINS, add_user, voter_with_users};
 use crate::common::{Started, TestResult};
 use rustix::process::Signal;
 use std::fs;
+use std::net::TcpListener;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const ALL: [u16; 3] = [1, 2, 3];
@@ -88,6 +89,39 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
     assert!(refusal.contains("already been replaced"), "{refusal}");
     start(&mut nodes, &ALL, &newest.each_ref().map(String::as_str));
     assert_eq!(nodes.get("color"), "old");
+    Ok(())
+}
+
+#[test]
+fn empty_voter_joins_its_quorum_while_the_archive_hangs() -> TestResult {
+    let mut nodes = Started::new(3)?;
+    ALL.into_iter().for_each(|id| nodes.start_new(id, &[]));
+    put_everywhere(&nodes, "new");
+    wipe(&mut nodes, &[1])?;
+    [2, 3].into_iter().for_each(|id| nodes.pause(id));
+
+    let bucket = TcpListener::bind("127.0.0.1:0")?;
+    bucket.set_nonblocking(true)?;
+    let flags = ["--from-archive=s3://bucket/prefix", "--before-offset=1"];
+    let mut command = nodes.command(1, &flags);
+    let endpoint = format!("http://{}", bucket.local_addr()?);
+    command.envs([
+        ("AWS_ENDPOINT_URL", endpoint.as_str()),
+        ("AWS_ENDPOINT_URL_S3", ""),
+        ("NO_PROXY", "127.0.0.1"),
+        ("AWS_ACCESS_KEY_ID", "user"),
+        ("AWS_SECRET_ACCESS_KEY", "password"),
+    ]);
+    nodes.spawn(1, command);
+    let _unanswered = nodes.wait_for("a request to the bucket", || bucket.accept().ok());
+
+    for id in [2, 3] {
+        nodes.signal(id, Signal::CONT);
+    }
+    nodes.wait_for_log(1, "does not restore the backup");
+    nodes.wait_for_bootstrap(1);
+    assert_eq!(nodes.get("color"), "new");
+    assert!(!nodes.dir(1).join("quorate-restoring.dir").exists());
     Ok(())
 }
 
