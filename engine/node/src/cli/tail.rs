@@ -8,7 +8,7 @@ use super::output::{Output, escape_control_chars, exit_when_stdout_closes, seria
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
-use quorate_raft::Offset;
+use quorate_raft::{ErrorCode, Offset};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::collections::VecDeque;
@@ -33,29 +33,56 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
     let BootstrapAddresses(bootstrap) = &args.quorum.bootstrap_servers()?;
     let rack = args.source.replicas.as_deref();
     let mut client = connect_reader(bootstrap, &args.quorum.topic, rack, search).await?;
-    let mut next = match args.from {
-        Some(from) => Offset(from),
-        None => client.list_offsets(OffsetSpec::Earliest).await?,
+    let mut printer = Printer {
+        out: Output::new(),
+        is_json_output: args.json,
+        should_decode_metadata: args.cluster_metadata,
+        has_printed: false,
     };
+    if let Some(from) = args.from {
+        return print_from(&mut client, args, Offset(from), &mut printer).await;
+    }
+    let mut start = client.list_offsets(OffsetSpec::Earliest).await?;
+    loop {
+        let result = print_from(&mut client, args, start, &mut printer).await;
+        if printer.has_printed || !result.as_ref().is_err_and(is_out_of_range) {
+            return result;
+        }
+        // Retention may have removed the start of the log before the first record was read.
+        let later_start = client.list_offsets(OffsetSpec::Earliest).await?;
+        if later_start <= start {
+            return result;
+        }
+        start = later_start;
+    }
+}
+
+fn is_out_of_range(error: &CliError) -> bool {
+    matches!(error, CliError::Client(error)
+        if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE))
+}
+
+/// Prints the records from `next` on, or only the last `--lines` of them.
+async fn print_from(
+    client: &mut Client,
+    args: &TailArgs,
+    mut next: Offset,
+    printer: &mut Printer,
+) -> Result<(), CliError> {
     let mut end = client.list_offsets(OffsetSpec::Latest).await?;
     if next > end {
         return Err(CliError::BeyondEnd { from: next, end });
     }
     if let Some(count) = args.lines {
-        next = find_tail_start_offset(&mut client, next..end, count).await?;
+        next = find_tail_start_offset(client, next..end, count).await?;
     }
-    let mut printer = Printer {
-        out: Output::new(),
-        is_json_output: args.json,
-        should_decode_metadata: args.cluster_metadata,
-    };
     let mut decompressor = Decompressor::new();
     let mut from = next;
-    let mut may_use_replicas = rack.is_some();
+    let mut may_use_replicas = args.source.replicas.is_some();
     loop {
         let leader = client.leader_address().cloned();
         while args.follow || next < end {
-            let fetched = fetch(&mut client, next, args.follow, may_use_replicas).await?;
+            let fetched = fetch(client, next, args.follow, may_use_replicas).await?;
             next = visit_records(next, &fetched.records, &mut decompressor, |record| {
                 printer.print(record)
             })?;
@@ -64,7 +91,7 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
         // A snapshot omits superseded records, including tombstones, and their replacements may lie
         // beyond `end`. So keep reading unless this pass was served entirely from the leader's
         // segments. Only the leader can show that, so it serves the few records of later passes.
-        let start = fetch_local_log_start(&mut client).await?;
+        let start = fetch_local_log_start(client).await?;
         if !may_use_replicas && start <= from && leader.as_ref() == client.leader_address() {
             return Ok(());
         }
@@ -172,10 +199,12 @@ struct Printer {
     out: Output,
     is_json_output: bool,
     should_decode_metadata: bool,
+    has_printed: bool,
 }
 
 impl Printer {
     fn print(&mut self, record: &Record<'_>) -> io::Result<()> {
+        self.has_printed = true;
         let value = record.value.filter(|_| self.should_decode_metadata);
         let metadata = value.and_then(decode_metadata_record);
         match (metadata, self.is_json_output) {

@@ -1,6 +1,7 @@
 //! Tests that backups finish during compaction, and that a restored quorum keeps its policy and
 //! never reuses an offset.
 
+use super::run_until_success;
 use crate::common::{
     FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, assert_passing, assert_refused,
     commit_offset, committed_offset, consumer_from, fixed_voter, fixed_voters, format, get,
@@ -309,9 +310,9 @@ fn caught_up_consumer_continues_after_the_restored_records_expire() -> TestResul
     set("cleanup.policy=delete");
     set("retention.ms=500");
     wait_for("retention", || {
-        // The command fails if retention removes the records that it is about to read.
-        let tail = run(voters.client(&["tail"]), "", WAIT_TIMEOUT);
-        (tail.status.success() && tail.stdout.is_empty()).then_some(())
+        run_until_success(&voters, &["tail"])
+            .is_empty()
+            .then_some(())
     });
     set("retention.ms=3600000");
     voters.append(&lines("new", 5))?;
@@ -372,7 +373,7 @@ fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
     });
 }
 
-fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
+fn voter_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
     let mut voters = voter().setting(SMALL).configure()?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let hold = Arc::<Hold>::default();
@@ -384,6 +385,11 @@ fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
     )?;
     relay(listener, voters.address(1), &hold);
     voters.start_all()?;
+    Ok((voters, hold))
+}
+
+fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
+    let (voters, hold) = voter_behind_relay()?;
     set_compact(&voters, "86400000");
     Ok((voters, hold))
 }
@@ -417,6 +423,35 @@ fn backup_and_checkpoint_complete_although_their_last_records_are_compacted() ->
             content.windows(9).any(|bytes| bytes == b"meanwhile"),
             "{path}"
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn tail_begins_at_the_new_start_if_retention_overtakes_its_first_fetch() -> TestResult {
+    let (voters, hold) = voter_behind_relay()?;
+    upgrade(&voters);
+    let set = |setting| run_client(&voters, &["quorum", "policy", "--set", setting]);
+    set("conditions=off");
+    set("cleanup.policy=delete");
+    for arguments in [&["tail"][..], &["tail", "--lines=5"]] {
+        set("retention.ms=3600000");
+        voters.append(&lines("old", 5))?;
+        let end = Some(voters.leader()?.high_watermark.0);
+        hold.held.store(0, SeqCst);
+        hold.is_on.store(true, SeqCst);
+        let printed = thread::scope(|scope| -> TestResult<String> {
+            let command = scope.spawn(|| run_client(&voters, arguments));
+            wait_for("a Fetch", || (hold.held.load(SeqCst) > 0).then_some(()));
+            set("retention.ms=500");
+            wait_for("retention", || (log_start(&voters, 1) >= end).then_some(()));
+            set("retention.ms=3600000");
+            voters.append(&lines("new", 1))?;
+            hold.is_on.store(false, SeqCst);
+            Ok(command.join().expect("a command that succeeds"))
+        })?;
+        assert_eq!(printed.lines().count(), 1, "{printed}");
+        assert!(printed.contains(": new"), "{printed}");
     }
     Ok(())
 }
