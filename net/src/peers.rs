@@ -148,6 +148,9 @@ pub struct Peers {
     /// The encoded form of the last Fetch request, reused for the next one.
     fetch_request_template: FetchTemplate<FetchRequest>,
     response_decode_cache: Option<Box<LastResponse>>,
+    /// Forwarded requests and speed probes have a cache of their own, so that their responses do
+    /// not displace the last Fetch response.
+    forwarded_decode_cache: Option<Box<LastResponse>>,
     cached_leader_endpoint: Option<Endpoint>,
 }
 
@@ -192,6 +195,7 @@ impl Peers {
             forwarded_responses: Vec::new(),
             fetch_request_template: FetchTemplate::default(),
             response_decode_cache: None,
+            forwarded_decode_cache: None,
             cached_leader_endpoint: None,
         }
     }

@@ -51,6 +51,14 @@ impl Peers {
     pub fn take_forwarded_responses(&mut self) -> Vec<(u64, Option<ApiResponse>)> {
         std::mem::take(&mut self.forwarded_responses)
     }
+
+    /// Keeps the memory of a vector from [`Self::take_forwarded_responses`] for reuse.
+    pub fn recycle_forwarded_responses(&mut self, mut taken: Vec<(u64, Option<ApiResponse>)>) {
+        if self.forwarded_responses.is_empty() {
+            taken.clear();
+            self.forwarded_responses = taken;
+        }
+    }
 }
 
 impl Peers {

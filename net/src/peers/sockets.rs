@@ -2,6 +2,7 @@
 
 use super::speed_probes::SPEED_PROBE_PEER_ID;
 use super::{OP_RECEIVE, OP_SEND, PeerEvent, Peers, USER_DATA_OP_SHIFT};
+use quorate_client::outbound::LastResponse;
 use quorate_raft::{Instant, RequestFailure};
 use quorate_ring::Ring;
 use std::io;
@@ -75,7 +76,8 @@ impl Peers {
         if link.protocol_state.is_ready() {
             self.reachability.mark_reachable(link.peer.id);
         }
-        let mut last = self.response_decode_cache.take().unwrap_or_default();
+        let is_forwarding = link.forward_queue.is_some();
+        let mut last = self.decode_cache(is_forwarding).take().unwrap_or_default();
         loop {
             let link = self.links[index].as_mut().expect("still there");
             match link.protocol_state.read_response(&mut last) {
@@ -86,7 +88,7 @@ impl Peers {
                     }
                 }
                 Ok(None) => {
-                    if link.protocol_state.is_receiving() && link.forward_queue.is_none() {
+                    if link.protocol_state.is_receiving() && !is_forwarding {
                         let from = link.peer.id;
                         self.pending_events
                             .push(PeerEvent::Arriving { from, bytes });
@@ -118,8 +120,16 @@ impl Peers {
                 }
             }
         }
-        self.response_decode_cache = Some(last);
+        *self.decode_cache(is_forwarding) = Some(last);
         self.mark_dirty(index);
+    }
+
+    fn decode_cache(&mut self, is_forwarding: bool) -> &mut Option<Box<LastResponse>> {
+        if is_forwarding {
+            &mut self.forwarded_decode_cache
+        } else {
+            &mut self.response_decode_cache
+        }
     }
 
     pub(super) fn on_sent(

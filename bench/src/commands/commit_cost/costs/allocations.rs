@@ -11,16 +11,6 @@ const ALLOC_FUNCTIONS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memali
 /// Parts of the names of the functions that send, serve and evaluate speed probes.
 const PROBE_FUNCTIONS: [&str; 3] = ["measure_speed", "speed_probe", "speed_report"];
 
-/// The function that runs once for each response to a speed probe.
-const PROBE_RESPONSE_FUNCTION: &str = "Replica>::on_speed_report";
-
-/// The call paths that a probe's response makes allocate outside of [`PROBE_FUNCTIONS`]. The
-/// response enters a queue, and it displaces the Fetch response whose memory the decoder reuses.
-const PATHS_SHARED_WITH_PROBES: [&str; 2] = [
-    "grow_one'quorate_net::peers::Peers::on_completion",
-    "Outbound::on_response",
-];
-
 /// The calls in the profile of one thread, by the name or call path of the called function.
 pub(super) struct Calls<'a>(HashMap<&'a str, f64>);
 
@@ -47,22 +37,9 @@ impl<'a> Calls<'a> {
     /// such delays at random. Unlike other timers, probes therefore differ between two runs of the
     /// same length.
     pub(super) fn allocations_without_probes(&self) -> f64 {
-        let probe_responses: f64 = (self.0.iter())
-            .filter(|(callee, _)| callee.ends_with(PROBE_RESPONSE_FUNCTION))
-            .filter(|(callee, _)| !is_allocation_path(callee))
-            .map(|(_, count)| count)
-            .sum();
-        let counts = self.allocation_paths().map(|(path, count)| {
-            let contains_any = |parts: &[&str]| parts.iter().any(|part| path.contains(part));
-            if contains_any(&PROBE_FUNCTIONS) {
-                0.0
-            } else if contains_any(&PATHS_SHARED_WITH_PROBES) {
-                (count - probe_responses).max(0.0)
-            } else {
-                count
-            }
-        });
-        counts.sum()
+        let is_probe = |path: &str| PROBE_FUNCTIONS.iter().any(|part| path.contains(part));
+        let paths = self.allocation_paths().filter(|(path, _)| !is_probe(path));
+        paths.map(|(_, count)| count).sum()
     }
 
     fn allocation_paths(&self) -> impl Iterator<Item = (&str, f64)> {
@@ -101,7 +78,6 @@ mod tests {
     #[test]
     fn probes_hide_no_allocation_that_they_cannot_have_caused() {
         let profile = profile(&[
-            ("<impl Replica>::on_speed_report", 30),
             ("malloc'measure_speed'run", 700),
             ("malloc'serve_speed_probe'run", 700),
             ("malloc'read_topics'Outbound::on_response'run", 20),
@@ -109,6 +85,6 @@ mod tests {
             ("malloc'append'run", 5),
         ]);
         let allocations = Calls::parse(&profile).allocations_without_probes();
-        assert_eq!(allocations.to_string(), "75");
+        assert_eq!(allocations.to_string(), "125");
     }
 }

@@ -39,7 +39,8 @@ impl RaftLoop {
     }
 
     pub(super) fn handle_forwarded_responses(&mut self, now: Now) {
-        for (id, response) in self.peers.take_forwarded_responses() {
+        let mut responses = self.peers.take_forwarded_responses();
+        for (id, response) in responses.drain(..) {
             if SPEED_PROBE_IDS.contains(&id) {
                 self.on_speed_probe_outcome(now, id, response.as_ref());
                 continue;
@@ -57,5 +58,6 @@ impl RaftLoop {
                 _ => self.quorum_member.on_forwarded(id, response),
             }
         }
+        self.peers.recycle_forwarded_responses(responses);
     }
 }
