@@ -71,6 +71,13 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// regardless of the HTTP request rate.
 pub(crate) const STATUS_CACHE_TTL_MS: u64 = 20;
 
+/// How long a follower's `/api/status` waits for the leader's view of the quorum. The wait blocks
+/// other HTTP requests, so it is shorter than the usual timeout of a health probe.
+const LEADER_VIEW_TIMEOUT_MS: u64 = 500;
+
+/// How long `/api/status` responds without waiting after the leader has not sent its view in time.
+const LEADER_VIEW_BACKOFF_MS: u64 = 5_000;
+
 /// Static information about a running node.
 #[derive(Clone, Debug)]
 pub struct Facts {
@@ -186,6 +193,7 @@ impl Pages {
             segment_counter: None,
             metrics_history: MetricsHistory::default(),
             last_status_query: None,
+            skip_leader_view_wait_until: quorate_raft::Instant::default(),
         })))
     }
 
@@ -264,6 +272,7 @@ struct RequestHandler {
     metrics_history: MetricsHistory,
     /// The time of the last status query, and its error if it failed.
     last_status_query: Option<(quorate_raft::Instant, Option<Silence>)>,
+    skip_leader_view_wait_until: quorate_raft::Instant,
 }
 
 impl RequestHandler {
@@ -398,9 +407,34 @@ impl RequestHandler {
         }
     }
 
-    fn status_response(&mut self) -> Response {
+    /// Refreshes the node's status like [`Self::refresh_status`]. A follower also requests the
+    /// leader's view of the quorum, and waits for that view unless it has a recent one.
+    #[allow(clippy::disallowed_methods)] // this thread has no ring to wait on
+    fn refresh_status_and_leader_view(&mut self) -> Now {
         self.sources.inquirer.request_leader_quorum_view();
-        let now = self.refresh_status();
+        let mut now = self.refresh_status();
+        let deadline = now.instant.plus_ms(LEADER_VIEW_TIMEOUT_MS);
+        while now.instant >= self.skip_leader_view_wait_until && self.is_leader_view_due() {
+            if now.instant >= deadline {
+                self.skip_leader_view_wait_until = now.instant.plus_ms(LEADER_VIEW_BACKOFF_MS);
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(STATUS_CACHE_TTL_MS));
+            now = self.refresh_status();
+        }
+        now
+    }
+
+    /// Returns whether this node has a leader to ask, but no recent view from that leader.
+    fn is_leader_view_due(&self) -> bool {
+        let view = self.sources.inquirer.leader_quorum_view();
+        self.last_status().is_ok_and(|status| {
+            status.hears_leader && !view.is_some_and(|view| leader_view::is_fresh(status, view))
+        })
+    }
+
+    fn status_response(&mut self) -> Response {
+        let now = self.refresh_status_and_leader_view();
         let checks = self.readiness_checks(now);
         let facts = &self.sources.facts;
         let last = self.sources.inquirer.last();
@@ -443,7 +477,11 @@ impl RequestHandler {
             problems,
             loops: self.loop_registry.statuses(now.instant),
             quorum,
-            latency: latency.unwrap_or_default(),
+            // Every voter diagnoses slow parts, so they are known without the leader too.
+            latency: latency.unwrap_or_else(|| LatencyReport {
+                slow_parts: self.sources.inquirer.status_details().slow_parts.clone(),
+                ..LatencyReport::default()
+            }),
             groups: groups::ConsumerGroupsSection::from_report(
                 self.sources.inquirer.consumer_group_report(),
             ),

@@ -7,6 +7,7 @@ use super::transfer::ensure_leader;
 use crate::common::{Load, TestResult, WAIT_TIMEOUT, get, read_all, run, voters, wait_for};
 use quorate_raft::{FASTER_VOTER_REASON, NodeId};
 use quorate_testbed::{Network, Voters};
+use serde_json::Value;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -83,6 +84,17 @@ fn leader_that_rarely_gets_a_cpu_hands_over_and_stays_named() -> TestResult {
         metrics.body.contains(&sample).then_some(())
     });
     assert_ne!(voters.leader()?.leader_id, sick);
+
+    for id in voters.others(sick) {
+        voters.pause(id)?;
+    }
+    wait_for("the slow part in a status without a leader", || {
+        let body = get(&voters.admin_address(sick), "/api/status").ok()?.body;
+        let status: Value = serde_json::from_str(&body).ok()?;
+        let is_sick_cpu = |part: &Value| part["node_id"] == sick && part["part"] == "cpu";
+        let is_named = status["slow_parts"].as_array()?.iter().any(is_sick_cpu);
+        (is_named && status["leader_page"].is_null()).then_some(())
+    });
     Ok(())
 }
 

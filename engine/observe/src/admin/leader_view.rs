@@ -1,7 +1,8 @@
 //! The leader's view of the quorum, for the status page of a follower.
 //!
 //! Only the leader knows the progress of all replicas, so the raft loop queries it while the status
-//! page is open. The page uses the latest response and never waits for a new one.
+//! page is open. The page uses the latest response, and waits briefly for a new one only if the
+//! latest is missing or stale.
 
 use super::inquiry::{LeaderQuorumView, NodeStatus};
 use super::status::{Replica, voter_endpoint};
@@ -17,12 +18,17 @@ const STALE_AFTER_MS: u64 = 5_000;
 /// and from the current leader.
 pub(super) fn fresh_replicas_and_problems(
     status: &NodeStatus,
-    (at, said): &LeaderQuorumView,
+    view: &LeaderQuorumView,
 ) -> Option<(Vec<Replica>, Vec<DescribedProblem>)> {
+    let (_, said) = view;
+    is_fresh(status, view).then(|| (replica_rows(status, said), said.problems.clone()))
+}
+
+/// Returns whether the view is recent and from the current leader.
+pub(super) fn is_fresh(status: &NodeStatus, (at, said): &LeaderQuorumView) -> bool {
     let is_current =
         status.leader.leader_id == Some(said.leader_id) && said.leader_epoch == status.epoch;
-    (status.hears_leader && is_current && status.at.ms_since(*at) < STALE_AFTER_MS)
-        .then(|| (replica_rows(status, said), said.problems.clone()))
+    status.hears_leader && is_current && status.at.ms_since(*at) < STALE_AFTER_MS
 }
 
 /// Converts the leader's response into rows for the status page. The clocks may differ, so ages are
