@@ -62,6 +62,20 @@ fn each_voter_may_be_emptied_as_soon_as_the_previous_one_is_ready() -> TestResul
 }
 
 #[test]
+fn emptied_voter_is_not_reported_as_an_observer_once_it_votes() -> TestResult {
+    let mut nodes = quorum(3)?;
+    for id in 1..=3 {
+        nodes.empty(id);
+        wait_until_ready(&nodes, id);
+        let described = nodes.describe().to_string();
+        assert!(!described.contains("only observes"), "{described}");
+        let own_checks = get(&nodes.admin(id), "/readyz?verbose")?.body;
+        assert!(!own_checks.contains("only observes"), "{own_checks}");
+    }
+    Ok(())
+}
+
+#[test]
 fn emptied_voter_that_spells_its_address_differently_is_ready_once_it_votes() -> TestResult {
     let mut nodes = quorum(3)?;
     let old = voting_directory(&nodes, 3);

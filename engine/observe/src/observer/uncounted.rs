@@ -2,14 +2,15 @@
 //! looks healthy, but their votes do not count and the next failure may stop it.
 
 use quorate_problems::{Problem, ProblemKind, Problems};
-use quorate_raft::{Instant, NodeId, Raft};
+use quorate_raft::{Instant, Raft, ReplicaKey};
 
 const CHECK_INTERVAL_MS: u64 = 500;
 
 #[derive(Default)]
 pub(super) struct WipedVoterReporter {
     problems: Problems,
-    reported_voters: Vec<NodeId>,
+    /// The reported voters, with the lost directories that the voter set names.
+    reported_voters: Vec<ReplicaKey>,
     next_check_at: Instant,
 }
 
@@ -22,23 +23,22 @@ impl WipedVoterReporter {
     }
 
     pub(super) fn report_if_due(&mut self, now: Instant, raft: &Raft) {
-        if now < self.next_check_at {
+        let voters = || raft.voters().voters().iter().map(|voter| voter.key);
+        // A promotion replaces the lost directory, and must end the report at once.
+        let is_replaced = |reported: &ReplicaKey| !voters().any(|key| key == *reported);
+        if now < self.next_check_at && !self.reported_voters.iter().any(is_replaced) {
             return;
         }
         self.next_check_at = now.plus_ms(CHECK_INTERVAL_MS);
-        let before = std::mem::replace(
-            &mut self.reported_voters,
-            raft.voters_with_wrong_directory(now).collect(),
-        );
-        for id in before
-            .into_iter()
-            .filter(|id| !self.reported_voters.contains(id))
-        {
-            self.problems.resolve(ProblemKind::Refused, id);
+        let wiped_ids = Vec::from_iter(raft.voters_with_wrong_directory(now));
+        for reported in &self.reported_voters {
+            if !wiped_ids.contains(&reported.id) {
+                self.problems.resolve(ProblemKind::Refused, reported.id);
+            }
         }
-        for &id in &self.reported_voters {
-            let voters = raft.voters().voters().iter();
-            let ids = Vec::from_iter(voters.map(|voter| voter.key.id.to_string())).join(",");
+        self.reported_voters = voters().filter(|key| wiped_ids.contains(&key.id)).collect();
+        for id in wiped_ids {
+            let ids = Vec::from_iter(voters().map(|key| key.id.to_string())).join(",");
             let text = format!(
                 "it has a new data directory, so it only observes, and the quorum tolerates one \
                  failure less. At its old address, it regains its vote by itself once all other \
