@@ -238,10 +238,14 @@ fn to_text(row: &CommitStats) -> String {
         row.commits_per_s, row.mb_per_s
     );
     if let Some(shortfall) = &row.rate_not_reached {
+        let outcome = match shortfall.unsent_commits {
+            0 => "the commits were sent late".to_owned(),
+            unsent => format!("{unsent} commits were not sent"),
+        };
         text += &format!(
-            "\n      The rate of {} commits/s was not reached, and {} commits were not sent. The \
-             latencies include the wait for a free client. Raise --clients, or lower --rate.",
-            shortfall.offered_per_s, shortfall.unsent_commits
+            "\n      The rate of {} commits/s was not reached, and {outcome}. The latencies \
+             include the wait for a free client. Raise --clients, or lower --rate.",
+            shortfall.offered_per_s
         );
     }
     text

@@ -208,7 +208,7 @@ fn only_an_open_loop_that_falls_behind_says_that_its_rate_was_not_reached() {
         assert!(!text.contains("not reached"), "{rate:?}: {text}");
     }
     let late = text(Some(1000.0), 1000, |number| number);
-    assert!(late.contains("not reached, and 0 commits"), "{late}");
+    assert!(late.contains("and the commits were sent late"), "{late}");
     let abandoned = text(Some(1000.0), 300, |number| 9 * number);
     assert!(abandoned.contains(" 100 commits/s"), "{abandoned}");
     assert!(
