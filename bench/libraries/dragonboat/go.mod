@@ -1,7 +1,7 @@
 // Builds one dragonboat node for the comparison of embedded Raft libraries.
 module dragonboat-node
 
-go 1.22
+go 1.27.0
 
 require github.com/lni/dragonboat/v4 v4.0.0-20221229082114-168790480b9e
 

@@ -59,6 +59,10 @@ pub(crate) fn redraw_page(topic: &str, data: &str, rows: &[Value]) -> String {
 pub(crate) fn build_without_uring(dir: &Path) -> PathBuf {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/long/without_uring.c");
     let program = dir.join("without-uring");
-    run_ok(Command::new("cc").args([source, "-o"]).arg(&program));
+    run_ok(
+        Command::new("cc")
+            .args(["-std=gnu23", source, "-o"])
+            .arg(&program),
+    );
     program
 }

@@ -26,7 +26,8 @@ const SMALL_JVM: &[&str] = &[
     "-XX:-BytecodeVerificationRemote",
 ];
 /// The Maven plugin that copies a project's dependencies.
-const MAVEN_COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
+const MAVEN_COPY: &str =
+    "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies";
 
 /// A set of clients or tools that one package manager installs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,13 +151,15 @@ impl Toolchain {
     fn check_tools(self) {
         match self {
             Self::Kcat => require_kcat(),
-            Self::Python | Self::Quix => require("python3", &["--version"], "Python 3 with venv"),
+            Self::Python | Self::Quix => {
+                require("python3", &["--version"], "Python 3.14 with venv")
+            }
             Self::Java | Self::Kafka => {
                 require("mvn", &["--version"], "Maven");
                 require_java();
             }
             Self::Go | Self::GoRecipe | Self::Porcupine => {
-                require("go", &["version"], "Go 1.26 or later")
+                require("go", &["version"], "Go 1.27 or later")
             }
             Self::Node => {
                 require("node", &["--version"], "Node.js");
@@ -334,7 +337,7 @@ fn require(tool: &str, arguments: &[&str], name: &str) {
     assert!(found, "these tests need {name}: `{tool}` is not here");
 }
 
-/// Asserts that JDK 17 or later is installed. A JRE is not enough, since programs run from source.
+/// Asserts that JDK 25 or later is installed. A JRE is not enough, since programs run from source.
 fn require_java() {
     let finished = try_run("javac", &["-version"]);
     let version = finished.map(|finished| finished.stdout + &finished.stderr);
@@ -348,8 +351,8 @@ fn require_java() {
             .ok()
     });
     assert!(
-        major.is_some_and(|major| major >= 17),
-        "these tests need a JDK of 17 or later; javac says {version:?}"
+        major.is_some_and(|major| major >= 25),
+        "these tests need a JDK of 25 or later; javac says {version:?}"
     );
 }
 
