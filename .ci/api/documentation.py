@@ -10,8 +10,8 @@ from typing import Any
 Json = Any
 RustPath = tuple[str, ...]
 
-# rustdoc's JSON is unstable. This is the version that Rust 1.95 writes.
-FORMAT_VERSION = 57
+# rustdoc's JSON is unstable. This is the version that Rust 1.100 writes.
+FORMAT_VERSION = 61
 # An item with several paths is named by a path in one of these crates, if it has one.
 PREFERRED_CRATES = ("quorate_client", "quorate_engine")
 

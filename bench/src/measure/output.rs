@@ -28,7 +28,7 @@ pub(crate) fn show_progress() {
     const EVERY_S: u64 = 30;
     let command = std::env::args().nth(1).unwrap_or_default();
     std::thread::spawn(move || {
-        for step in 1.. {
+        for step in 1..u64::MAX {
             std::thread::sleep(std::time::Duration::from_secs(EVERY_S));
             eprintln!("quorate-bench {command}: running for {} s", step * EVERY_S);
         }

@@ -76,7 +76,7 @@ impl Limit {
         let is_due = |next| (next <= now).then_some(now + LOG_PERIOD_S);
         if (hits
             .next_log_at_s
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, is_due))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, is_due))
         .is_ok()
         {
             let client = client.map(tracing::field::display);

@@ -52,7 +52,6 @@ use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
 
 /// Parses the process's arguments, runs the selected command, and returns its exit code.
-#[must_use]
 pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -67,7 +67,7 @@ impl ConnectionCount {
 fn try_increment(count: &AtomicUsize, max: usize) -> bool {
     let next = |count| (count < max).then_some(count + 1);
     count
-        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
+        .try_update(Ordering::Relaxed, Ordering::Relaxed, next)
         .is_ok()
 }
 

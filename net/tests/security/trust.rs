@@ -144,7 +144,7 @@ impl Running {
     fn sweep_until_open(&self, count: usize) {
         wait_until("the connections to end", || {
             let later = |ms| (ms < 9_000).then_some(ms + 20);
-            let _ = self.0.now_ms.fetch_update(SeqCst, SeqCst, later);
+            let _ = self.0.now_ms.try_update(SeqCst, SeqCst, later);
             self.0.open.load(SeqCst) == count
         });
     }

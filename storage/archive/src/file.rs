@@ -198,7 +198,7 @@ impl StoredFile {
         let mut bytes = vec![0; manifest.metadata_bytes as usize];
         let mut reader = self.reader(manifest.batch_bytes..manifest.content_bytes(), 0)?;
         reader.fill(&mut bytes)?;
-        let intact = Some(&bytes).filter(|_| reader.checksum == manifest.metadata_checksum);
+        let intact = (reader.checksum == manifest.metadata_checksum).then_some(&bytes);
         let metadata = intact.and_then(|bytes| BackupMetadata::decode(bytes));
         metadata.ok_or_else(|| self.damage_error())
     }

@@ -389,7 +389,8 @@ impl RunningChecksums {
         assert_eq!(self.block_checksums.len(), count, "blocks of a group");
         let (sums, bits) =
             block[CHECKSUMS_FIELD_POSITION..].split_at_mut(count * CHUNK_CHECKSUM_BYTES);
-        let places = sums.chunks_exact_mut(CHUNK_CHECKSUM_BYTES).zip(bits);
+        let (sums, _) = sums.as_chunks_mut::<CHUNK_CHECKSUM_BYTES>();
+        let places = sums.iter_mut().zip(bits);
         for ((sum, sectors), (place, bits)) in self.block_checksums.iter().zip(places) {
             sum.encode(place);
             *bits = *sectors;
@@ -502,10 +503,11 @@ impl GroupSums {
             return None;
         }
         let sums_end = sums_at + blocks.div_ceil(per_chunk) * CHUNK_CHECKSUM_BYTES;
-        let chunks = block[sums_at..sums_end].chunks_exact(CHUNK_CHECKSUM_BYTES);
+        let (chunks, _) = block[sums_at..sums_end].as_chunks::<CHUNK_CHECKSUM_BYTES>();
         Some(Self {
             blocks_per_chunk: per_chunk,
             chunks: chunks
+                .iter()
                 .map(|sum| ChunkChecksum {
                     crc: u32::from_be_bytes(read_byte_array(sum, 0)),
                     len_without_trailing_zeros: u32::from_be_bytes(read_byte_array(sum, 4)),

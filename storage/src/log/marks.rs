@@ -35,17 +35,19 @@ pub(crate) fn read_recovery_marks<F: DiskFile>(
     base: Offset,
 ) -> io::Result<RecoveryMarks> {
     let slots = read_recovery_mark_blocks(file, layout)?;
-    let blocks = || slots.chunks_exact(BLOCK_BYTES);
+    let (blocks, _) = slots.as_chunks::<BLOCK_BYTES>();
     let Some(identity) = identity else {
         // Only checked without an identity. Otherwise a foreign mark may just be a client's record
         // at the end of a sealed segment.
-        return Ok(if blocks().any(is_recovery_mark) {
+        return Ok(if blocks.iter().any(|block| is_recovery_mark(block)) {
             RecoveryMarks::OfAnotherLog
         } else {
             RecoveryMarks::None
         });
     };
-    let decoded = blocks().map(|block| Mark::decode(block, identity, base));
+    let decoded = blocks
+        .iter()
+        .map(|block| Mark::decode(block, identity, base));
     let in_place = decoded.zip(0..).filter_map(|(mark, slot)| {
         mark.filter(|mark| {
             let first = RECOVERY_MARKS_PER_SEGMENT - mark.slots();
@@ -71,9 +73,8 @@ pub(crate) fn log_identity_in_recovery_marks<F: DiskFile>(
         return Ok(None);
     };
     let slots = read_recovery_mark_blocks(file, layout)?;
-    Ok(slots
-        .chunks_exact(BLOCK_BYTES)
-        .find_map(log_identity_in_mark))
+    let (blocks, _) = slots.as_chunks::<BLOCK_BYTES>();
+    Ok(blocks.iter().find_map(|block| log_identity_in_mark(block)))
 }
 
 fn read_recovery_mark_blocks<F: DiskFile>(

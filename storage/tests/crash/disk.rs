@@ -181,8 +181,9 @@ impl TestFile {
         let mut old = self.disk.shared.lock().unwrap().removed.clone();
         old.resize(pos as usize + buf.len(), 0);
         let mut out = buf.to_vec();
-        let blocks = out.chunks_exact_mut(BLOCK_BYTES);
-        for (block, old) in blocks.zip(old[pos as usize..].chunks_exact(BLOCK_BYTES)) {
+        let (blocks, _) = out.as_chunks_mut::<BLOCK_BYTES>();
+        let (old_blocks, _) = old[pos as usize..].as_chunks::<BLOCK_BYTES>();
+        for (block, old) in blocks.iter_mut().zip(old_blocks) {
             if block.iter().all(|byte| *byte == 0) && !old.starts_with(b"QRTMARK") {
                 block.copy_from_slice(old);
             }
@@ -192,7 +193,7 @@ impl TestFile {
 
     /// Zeroes every block of recovery metadata in `buf`, to implement `Mistake::MarksAreIgnored`.
     fn blank_marks(&self, buf: &mut [u8]) {
-        for block in buf.chunks_exact_mut(BLOCK_BYTES) {
+        for block in buf.as_chunks_mut::<BLOCK_BYTES>().0 {
             if block.starts_with(b"QRTMARK") {
                 block.fill(0);
             }

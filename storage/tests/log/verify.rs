@@ -28,7 +28,7 @@ fn log(is_clean: bool) -> (TempDir, PathBuf) {
     write_quorum_state(&FileDisk, &dir, &state, &[1]).unwrap();
     let records = fs::read(dir.join("00000000000000000000.log")).unwrap();
     let mut snapshot = CheckpointWriter::create(&dir, Offset(65), Epoch(1), 1).unwrap();
-    for batch in records.chunks_exact(1000).take(20) {
+    for batch in records.as_chunks::<1000>().0.iter().take(20) {
         snapshot.add(batch).unwrap();
     }
     snapshot.finish().unwrap();

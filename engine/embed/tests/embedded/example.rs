@@ -16,16 +16,20 @@ impl Example {
     }
 
     pub fn start_in(dir: &Path, name: &str, quorum: &Quorum, id: usize) -> Self {
-        let program = std::env::current_exe()
-            .unwrap()
-            .with_file_name(format!("../examples/{name}"));
+        // Cargo puts the examples in the profile's directory, and the tests further below it.
+        let test_program = std::env::current_exe().unwrap();
+        let program = test_program
+            .ancestors()
+            .map(|directory| directory.join("examples").join(name))
+            .find(|program| program.is_file())
+            .expect("`cargo test` without a target builds the examples");
         let mut command = Command::new(program);
         command.args([id.to_string(), quorum.voters()]);
         let log = quorum.cluster.messages(id as i32);
         let log = File::options().create(true).append(true).open(log).unwrap();
         command.current_dir(dir).stderr(log);
         let child = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
-        Self(child.expect("`cargo test` without a target builds the examples"))
+        Self(child.unwrap())
     }
 
     /// Sends a line without waiting for its response.

@@ -55,7 +55,7 @@ pub fn spawn_tasks(member: &Arc<Member>, retention: Option<CompactionRetention>)
 /// authentication.
 async fn run_auth_maintenance(member: Arc<Member>) {
     let mut was_auth_enabled = false;
-    for round in 0_u64.. {
+    for round in 0..u64::MAX {
         sleep(5 * TICK_INTERVAL).await;
         let is_auth_enabled = member.state_machine.is_auth_enabled();
         if let Some(url) = member.unauthenticated_peer_url.as_ref()

@@ -226,7 +226,7 @@ impl Reader<'_> {
 /// keys that precede it.
 fn build_mapping(children: &[Rc<Node>]) -> Result<Mapping, &'static str> {
     let mut section = Mapping::new();
-    for pair in children.chunks_exact(2) {
+    for pair in children.as_chunks::<2>().0 {
         let Node::Text(key) = &*pair[0] else {
             return Err("a mapping key is not a string");
         };

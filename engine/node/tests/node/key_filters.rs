@@ -207,7 +207,7 @@ async fn list_during_writes_returns_a_consistent_snapshot() -> TestResult {
     client.write(&pair(0)).await?;
     let writer = client.clone();
     let writer = tokio::spawn(async move {
-        for round in 1.. {
+        for round in 1..u32::MAX {
             writer.write(&pair(round)).await.expect("a leader");
         }
     });

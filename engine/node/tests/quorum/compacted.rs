@@ -31,7 +31,7 @@ fn updates(round: u32, state: &mut State) -> Vec<u8> {
         builder.push(NewRecord {
             timestamp: 1,
             key: Some(&key),
-            value: Some(&*value).filter(|_| !is_deleted),
+            value: (!is_deleted).then_some(&*value),
             headers: &[],
         });
         if is_deleted {

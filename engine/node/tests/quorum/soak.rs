@@ -44,10 +44,7 @@ fn update(number: u64) -> (u64, Option<Vec<u8>>) {
     let chance = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
     let mut value = format!("{number} ").into_bytes();
     value.resize(VALUE_BYTES, b'v');
-    (
-        chance % KEYS,
-        Some(value).filter(|_| !number.is_multiple_of(97)),
-    )
+    (chance % KEYS, (!number.is_multiple_of(97)).then_some(value))
 }
 
 /// Applies a consumed record to `state`. Returns whether the record is the end marker.

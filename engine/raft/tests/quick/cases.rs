@@ -228,7 +228,7 @@ fn diverged_log_is_repaired_in_few_rounds_with_one_batch_per_response() {
     cluster.start(1);
     run_for(&mut cluster, 3_000, |_| false);
     let cut = format!("1 -> {new} Fetch");
-    let lines: Vec<String> = cluster.trace.drain(..).collect();
+    let lines = std::mem::take(&mut cluster.trace);
     let truncations = lines
         .iter()
         .filter(|line| line.starts_with("1 truncates"))

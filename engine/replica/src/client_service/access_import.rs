@@ -157,7 +157,7 @@ impl AccessImport {
                 refusal.message
             );
             // A failure during bootstrap must not be reported to an unrelated client later.
-            self.failure = Some(refusal).filter(|_| !bootstraps);
+            self.failure = (!bootstraps).then_some(refusal);
         }
     }
 

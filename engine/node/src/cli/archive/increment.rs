@@ -173,9 +173,9 @@ impl BackupSource {
                     continue 'fetch;
                 } else {
                     file.add(&bytes[range])?;
-                    last_batch = Some(id)
-                        .filter(|_| self.is_comparable(&header))
-                        .or(last_batch);
+                    if self.is_comparable(&header) {
+                        last_batch = Some(id);
+                    }
                 }
                 (next, empty_count) = (header.end_offset(), 0);
             }

@@ -43,7 +43,7 @@ pub(in crate::cli) fn copy_user_and_acl_files(args: &CopyArgs) -> Result<(), Cli
         let text = "the data directory does not exist. Start or format the node first";
         return Err(SecurityError::new(text).at(config.log_dir.display()).into());
     }
-    let users = Some(&settings.users_file).filter(|_| settings.has_login());
+    let users = settings.has_login().then_some(&settings.users_file);
     let needed = [users, settings.rules_file.as_ref()].into_iter().zip(texts);
     let mut has_any = false;
     for (path, text) in needed.filter_map(|(path, text)| Some((path?, text))) {

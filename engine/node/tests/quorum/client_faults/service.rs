@@ -196,7 +196,7 @@ async fn append_jobs(client: &Client, lock: &Lock) {
 
 async fn follow_slowly(client: Client, observations: Shared) {
     let mut keys = client.follow(PREFIX);
-    for round in 1.. {
+    for round in 1..u64::MAX {
         keys.next().await.expect("no refusal");
         let view = (keys.position(), keys.entries().cloned().collect());
         observations.lock().expect("no panic").views.push(view);

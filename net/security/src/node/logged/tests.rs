@@ -53,8 +53,9 @@ fn acls_in_the_log_and_in_a_file_grant_equal_permissions_after_edits() {
             allows_without_rule: below(2) == 0,
             topic: "log".to_owned(),
         };
-        let of_all =
-            Some(editor.tables_view().default_permissions()).filter(|_| file.allows_without_rule);
+        let of_all = file
+            .allows_without_rule
+            .then(|| editor.tables_view().default_permissions());
         let topics = || {
             in_file
                 .iter()

@@ -101,7 +101,7 @@ impl Guard {
     }
 
     fn format_file_paths(&self, files: SecurityFileSet) -> String {
-        let users = Some(&self.settings.users_file).filter(|_| files.has_users_file);
+        let users = files.has_users_file.then_some(&self.settings.users_file);
         let rules = self
             .settings
             .rules_file
@@ -127,8 +127,7 @@ impl Guard {
     /// control is configured.
     #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
-        let filled =
-            Some(self.loaded_config().nonempty_files()).filter(|_| !self.is_migrated_to_log());
+        let filled = (!self.is_migrated_to_log()).then(|| self.loaded_config().nonempty_files());
         filled.unwrap_or_default().to_wire() | self.access_control_flags()
     }
 
@@ -308,8 +307,7 @@ impl Guard {
     /// and ACL rules.
     pub(in crate::node) fn update_missing_files(&self) {
         let mut seen = self.peer_and_file_status();
-        let absent =
-            Some(self.loaded_config().missing_files).filter(|_| !self.is_migrated_to_log());
+        let absent = (!self.is_migrated_to_log()).then(|| self.loaded_config().missing_files);
         seen.lockout_tracker.missing_files = absent.unwrap_or_default();
         self.update_lockout_status(&mut seen);
     }
