@@ -33,6 +33,8 @@ def build(source, tree):
         shutil.copytree(source, tree, dirs_exist_ok=True)
         without = ["optimization", "debug-symbols", "ssl", "gssapi", "curl"]
         flags = ["--no-download", *(f"--disable-{part}" for part in without)]
+        # RapidJSON 1.1.0 has an error in a template that nothing uses.
+        flags.append("--CXXFLAGS=-Wno-template-body")
         subprocess.run(["./configure", *flags], cwd=tree, check=True, stdout=subprocess.DEVNULL)
     hook = ("test.c", "*test_mk_topic_name(", "*replaced_topic_name(")
     texts = {path.name: path.read_text() for path in (source / "tests").glob("*.c*")}

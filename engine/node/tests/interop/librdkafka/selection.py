@@ -29,6 +29,8 @@ CHANGES = [
     ("0061-consumer_lag.cpp", "(msgcnt + addcnt) -", "(1 + msgcnt + addcnt) -"),
     # The second half needs transactions.
     ("0061-consumer_lag.cpp", "do_test_consumer_lag(true /*txns*/);", "{}"),
+    # This case needs OpenSSL, and uses no broker.
+    ("0064-interceptors.c", "do_test_conf_destroy_interceptor_with_failed_new();", ""),
     # The test deletes its topic after all checks.
     ("0085-headers.cpp", "Test::delete_topic(p, topic.c_str());", ""),
 ]
