@@ -14,7 +14,6 @@ pub mod loops;
 pub mod machine;
 mod own_problem;
 mod process;
-mod released;
 #[doc(hidden)]
 pub mod start;
 mod thread_group;

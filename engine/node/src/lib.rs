@@ -5,6 +5,3 @@
 #![forbid(unsafe_code)]
 
 pub mod cli;
-mod released;
-
-pub use released::*;

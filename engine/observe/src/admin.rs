@@ -36,9 +36,6 @@ use crate::clock::Clock;
 use crate::latency::LatencyReport;
 use crate::metrics::loops::LoopRegistry;
 use crate::metrics::{BackgroundCounts, LogQueue, Metrics};
-#[cfg(feature = "released")]
-#[doc(hidden)]
-pub use crate::released::admin_start::{start, start_on};
 use connections::Connections;
 use health::Check;
 use history::MetricsHistory;

@@ -18,9 +18,4 @@ pub mod clock;
 pub mod latency;
 pub mod metrics;
 pub mod observer;
-#[cfg(feature = "released")]
-mod released;
 pub mod version;
-
-#[cfg(feature = "released")]
-pub use released::*;

@@ -356,13 +356,6 @@ impl Observer {
         self.status_responder.set_cluster_id(id);
     }
 
-    #[cfg(feature = "released")]
-    pub(crate) fn replace_problems(&mut self, problems: Problems) {
-        self.wiped_voter_reporter = WipedVoterReporter::new(problems.clone());
-        self.disk_problem_reporter = DiskProblemReporter::new(problems.clone());
-        self.problems = problems;
-    }
-
     /// Records the idle time from `worked` to `now`, when the loop returns from the kernel.
     pub fn on_returned(&self, worked: Instant, now: Instant) {
         let raft = &self.metrics.raft;

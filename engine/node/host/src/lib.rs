@@ -6,12 +6,10 @@
 #![forbid(unsafe_code)]
 
 mod process;
-mod released;
 mod restart;
 pub mod signals;
 pub mod systemd;
 
 pub use process::run_node;
-pub use released::*;
 #[doc(hidden)]
 pub use restart::ProcessRestarter;

@@ -5,11 +5,9 @@
 
 mod imports;
 mod packages;
-mod pins;
 mod texts;
 
 use imports::{circle, imports};
-use quorate_testbed::archives::RELEASES;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -125,12 +123,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// Returns whether a file pins the API of a release, which exempts it from the style checks.
-fn is_generated(file_name: &str) -> bool {
-    RELEASES.iter().any(|commit| file_name.contains(commit))
-}
-
-/// Reads every non-generated workspace file with `extension`, keyed by its path from the root.
+/// Reads every workspace file with `extension`, keyed by its path from the root.
 fn files(extension: &str) -> BTreeMap<PathBuf, String> {
     let mut found = BTreeMap::new();
     let mut dirs = vec![root()];
@@ -142,9 +135,7 @@ fn files(extension: &str) -> BTreeMap<PathBuf, String> {
                 if !matches!(name.as_str(), "target" | ".git" | "quorate-data") {
                     dirs.push(path);
                 }
-            } else if path.extension().is_some_and(|found| found == extension)
-                && !is_generated(&name)
-            {
+            } else if path.extension().is_some_and(|found| found == extension) {
                 let text = fs::read_to_string(&path).unwrap();
                 found.insert(path.strip_prefix(root()).unwrap().to_owned(), text);
             }

@@ -1,11 +1,7 @@
 //! Tests that ordinary seeds pass and that every mutant is detected.
 
-#[rustfmt::skip]
-mod a60afe8;
 mod sequences;
 mod users;
-#[rustfmt::skip]
-mod ve9249222;
 
 use quorate_sim::checkers::Violation;
 use quorate_sim::{

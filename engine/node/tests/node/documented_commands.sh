@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# An operator's script, written for version 0.2.0. It uses every command, flag, configuration key,
-# route and metric of that version, and the fields of all JSON output.
+# An operator's script. It uses the basic commands, flags, configuration keys, routes and metrics
+# of the manual, and the fields of their JSON output.
 #
-# Usage: commands.sh PROGRAM EMPTY_DIRECTORY FIRST_PORT
+# Usage: documented_commands.sh PROGRAM EMPTY_DIRECTORY FIRST_PORT
 set -euo pipefail
 quorate=$1 dir=$2 port=$3
 server=127.0.0.1:$port controller=127.0.0.1:$((port + 100)) admin=$((port + 150))
