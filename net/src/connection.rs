@@ -93,7 +93,6 @@ pub struct Inbound {
 ///
 /// Consecutive requests often differ only in their record batches and in fixed-size fields such as
 /// offsets. Only those fields are then overwritten.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct RequestDecodeCache {
     /// The last decoded request. The caller may take its records or the whole request, but must not

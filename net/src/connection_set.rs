@@ -165,7 +165,6 @@ impl ConnectionSet {
     /// in the top byte of their user data, so that the event loop can route their completions to
     /// it.
     #[must_use]
-    #[doc(hidden)]
     pub fn listen(
         listener_kind: ListenerKind,
         tag: u8,
@@ -385,7 +384,6 @@ impl ConnectionSet {
 
     /// Like [`Self::next_request`], but avoids allocations by decoding into one of the reusable
     /// requests in `places`. Each connection set needs its own `places`.
-    #[doc(hidden)]
     pub fn read_request<'a, const N: usize>(
         &mut self,
         places: &'a mut [RequestDecodeCache; N],
@@ -542,7 +540,6 @@ impl ConnectionSet {
     }
 
     /// Returns the IP address from which an open connection comes.
-    #[doc(hidden)]
     #[must_use]
     pub fn source_ip(&self, connection: ConnectionId) -> Option<std::net::IpAddr> {
         let entry = self.connections.get(connection.index as usize)?;
@@ -552,13 +549,11 @@ impl ConnectionSet {
 
     /// Sets whether [`Self::take_abandoned`] also returns connections that had no request
     /// outstanding when they were closed.
-    #[doc(hidden)]
     pub fn set_report_every_close(&mut self, is_on: bool) {
         self.should_report_every_close = is_on;
     }
 
     /// Returns whether [`Self::take_abandoned`] would return any connections.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_abandoned_connections(&self) -> bool {
         !self.abandoned_connections.is_empty()

@@ -18,7 +18,6 @@ pub mod peers;
 pub mod raft_wire;
 mod released;
 
-#[doc(hidden)]
 pub use connection::RequestDecodeCache;
 pub use connection::{Connection, ConnectionError, Inbound, Limits, Slot};
 pub use released::*;

@@ -67,7 +67,6 @@ const RECEIVE_BUFFER_BYTES: usize = 32 * 1024;
 
 /// The size from which a peer's response gets its own allocation, so that the replica can keep its
 /// records without a copy.
-#[doc(hidden)]
 pub const OWN_ALLOCATION_RESPONSE_BYTES_MIN: usize = 8 * 1024;
 
 /// How long a connection to a peer may take to become ready. After that, the next request opens a
@@ -82,7 +81,6 @@ const ENDPOINT_REFRESH_INTERVAL_MS: u64 = 2_000;
 
 /// The settings of the links to peers.
 #[derive(Default)]
-#[doc(hidden)]
 pub struct PeerOptions {
     /// The node's security state, which supplies the TLS and SASL settings for connecting to peers.
     pub node_security: Option<Arc<Guard>>,
@@ -157,7 +155,6 @@ pub struct Peers {
 impl Peers {
     /// Creates an empty set of peer connections. Its I/O operations carry `tag` in the top byte of
     /// their user data, so that the event loop can route their completions to it.
-    #[doc(hidden)]
     #[must_use]
     pub fn start(tag: u8, identity: Arc<Identity>, options: PeerOptions) -> Self {
         let own = options
@@ -201,7 +198,6 @@ impl Peers {
     }
 
     /// Records the client listeners that a node of this quorum reported for itself.
-    #[doc(hidden)]
     pub fn record_client_listeners(
         &self,
         node: NodeId,
@@ -227,14 +223,12 @@ impl Peers {
 
     /// Sets the metadata to attach to Raft requests sent to Quorate nodes. It lets them check that
     /// this node's log and supported format versions are compatible with theirs.
-    #[doc(hidden)]
     pub fn set_compatibility_stamp(&mut self, stamp: Option<SenderMetadata>) {
         self.local_compatibility_stamp = stamp;
     }
 
     /// Returns whether the links that are about to be flushed depend on the stamp, because they
     /// have requests to send, or wait for a handshake or a DescribeCluster response.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_compatibility_stamp(&self) -> bool {
         let mut links = (self.links_to_flush.iter()).flat_map(|&index| &self.links[index]);
@@ -247,7 +241,6 @@ impl Peers {
 
     /// Tells the links that are about to send where the voter set of `raft` lists their peers. Call
     /// this together with [`Self::set_compatibility_stamp`], so that both describe the same log.
-    #[doc(hidden)]
     pub fn set_listed_addresses(&mut self, raft: &Raft) {
         for &index in &self.links_to_flush {
             if let Some(link) = &mut self.links[index]
@@ -262,7 +255,6 @@ impl Peers {
 
     /// Returns the metadata attached to a peer's last Raft response, which identifies the peer's
     /// log and its supported format versions.
-    #[doc(hidden)]
     #[must_use]
     pub fn peer_compatibility_stamp(&self, peer: NodeId) -> Option<SenderMetadata> {
         self.peer_compatibility_stamps.get(&peer).copied().flatten()
@@ -355,7 +347,6 @@ impl Peers {
 
     /// Returns whether any peer identities, voter addresses or forwarded results are waiting to be
     /// taken.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_peer_updates(&self) -> bool {
         self.forwarded_responses.len() + self.peer_identities.len() + self.voter_address_hints.len()
@@ -561,7 +552,6 @@ impl Peers {
     }
 
     /// Returns whether [`Self::flush`] has work to do.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_flush(&self) -> bool {
         !self.links_to_flush.is_empty()

@@ -12,24 +12,19 @@ mod templates;
 mod tests;
 
 pub use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
-#[doc(hidden)]
 pub use requests::to_raft_request;
 pub use requests::{
     FromWire, repair_request, repairs, request_from_wire, request_to_wire, say_worked, worked_us,
 };
-#[doc(hidden)]
 pub use responses::take_raft_response;
 pub use responses::{response_from_wire, response_to_wire};
-#[doc(hidden)]
 pub use speed::{
     speed_probe_from_wire, speed_probe_to_wire, speed_report_from_wire, speed_report_to_wire,
 };
-#[doc(hidden)]
 pub use stamps::{
     infer_compatibility_stamp, request_compatibility_stamp, response_compatibility_stamp,
     set_request_compatibility_stamp, set_response_compatibility_stamp,
 };
-#[doc(hidden)]
 pub use templates::FetchTemplate;
 
 use quorate_raft::{DirectoryId, Endpoint, ErrorCode, Introduction, NodeId, ReplicaKey, VoterSet};
@@ -110,7 +105,6 @@ impl Identity {
         self.known_cluster_id().is_some_and(|own| own != cluster_id)
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn rejects_cluster_id(&self, cluster_id: Option<&str>) -> bool {
         match cluster_id {

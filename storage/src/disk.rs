@@ -89,13 +89,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// Returns any I/O error, or `Unsupported` if the file system cannot exchange files.
-    #[doc(hidden)]
     fn exchange(&self, _one: &Path, _other: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Returns the free space of the volume that holds the given directory, if it is known.
-    #[doc(hidden)]
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {
         None
     }
@@ -162,7 +160,6 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
 
     /// Memory-maps part of an immutable file. On `None`, the caller falls back to reads, which also
     /// report bad blocks.
-    #[doc(hidden)]
     fn map(&self, _start: u64, _bytes: usize) -> Option<quorate_ring::ReadOnlyMmap> {
         None
     }
@@ -177,7 +174,6 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns the position of the first never-written byte, if known.
-    #[doc(hidden)]
     fn first_unwritten_position(&self) -> Option<u64> {
         None
     }

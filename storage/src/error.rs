@@ -105,7 +105,6 @@ impl StorageError {
     }
 
     /// Returns whether a read failed because of corruption, so that retrying would not help.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_corruption(&self) -> bool {
         /// The Linux error number for an unreadable sector.

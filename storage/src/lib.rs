@@ -30,7 +30,6 @@ mod tools;
 pub use disk::data_dir::{
     DataDir, DataDirError, DirLock, FsKind, LockError, check_data_dir, lock_dir, lock_log_dir,
 };
-#[doc(hidden)]
 pub use disk::deleted_files::DeletedFiles;
 pub use disk::file_disk::{FileDisk, LogFile};
 pub use disk::replace::{is_no_room, replace_file, write_and_fsync};
@@ -38,7 +37,6 @@ pub use disk::sim_disk;
 pub use disk::trial_dir::{OnlyForTrials, check_trial_dir, switch_copy_on_write_off};
 pub use disk::{Disk, DiskFile, OpenMode};
 pub use error::{Operation, ReadError, ReadFault, RecoveryError, StateFileError, StorageError};
-#[doc(hidden)]
 pub use log::access_tables::{AccessRow, AccessTables};
 pub use log::ages::{OffsetTimeline, RecordAges};
 pub use log::command::{LogCommand, StampedBatch};
@@ -53,7 +51,6 @@ pub use log::history_file::{
     read_epoch_checksums, read_first_batch_header, read_history, reset_history_id, write_history,
 };
 pub use log::job::{Job, JobDone};
-#[doc(hidden)]
 pub use log::key_index_file::{
     FingerprintReads, KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter,
     KeyIndexScope,
@@ -65,7 +62,6 @@ pub use log::producers::{
     sequence_after,
 };
 pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadRequester, ReadState};
-#[doc(hidden)]
 pub use log::scrub_position::ScrubPosition;
 pub use log::segment_index::SegmentIndex;
 pub use log::segment_repair::{FetchRecords, Repaired, SegmentRepair};
@@ -104,7 +100,6 @@ pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, derived_state_in_snapshot, inspect_snapshot,
     read_backup_access_flags,
 };
-#[doc(hidden)]
 pub use tools::backup_metadata::BackupMetadata;
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};

@@ -187,7 +187,6 @@ pub fn parse_remotes(text: &str) -> Result<Vec<Endpoint>, ValueFault> {
 ///
 /// # Errors
 /// Fails on a malformed item, or on a duplicate ID or address.
-#[doc(hidden)]
 pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let voter = |item: &str| -> Result<Voter, ValueFault> {
         if let Some(id) = item.parse::<NodeId>().ok().filter(|id| *id >= 0) {
@@ -313,7 +312,6 @@ fn split_required_prefix<'a>(
 }
 
 /// Returns whether `host` is a wildcard address that means all interfaces.
-#[doc(hidden)]
 #[must_use]
 pub fn is_wildcard(host: &str) -> bool {
     matches!(host, "" | "0.0.0.0" | "::")

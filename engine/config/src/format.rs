@@ -11,7 +11,6 @@
 pub use crate::meta_properties::Meta;
 
 use crate::meta_properties::{self, FROM_QUORUM, MetaError};
-#[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::released::formats::*;
 use crate::{ServerConfig, uuid};
@@ -281,7 +280,6 @@ pub fn format_directory(
 ///
 /// # Errors
 /// Fails like [`format_directory`].
-#[doc(hidden)]
 pub fn format_with_offset_gap(
     config: &ServerConfig,
     request: FormatRequest<'_>,
@@ -430,7 +428,6 @@ fn reject_existing_log_files(
 ///
 /// # Errors
 /// Fails if the directory exists but cannot be read.
-#[doc(hidden)]
 pub fn log_file_names(config: &ServerConfig) -> Result<Vec<String>, FormatError> {
     let mut names = list_file_names(&config.topic_dir())?;
     names.retain(|name| !name.starts_with(PARTITION_METADATA_FILE) && name != LOST_AND_FOUND);
@@ -438,7 +435,6 @@ pub fn log_file_names(config: &ServerConfig) -> Result<Vec<String>, FormatError>
 }
 
 /// Returns whether formatting from a backup replaces a file of this name in the log directory.
-#[doc(hidden)]
 #[must_use]
 pub fn is_written_by_restore(name: &str) -> bool {
     // A secured node records its protection before it restores any record.

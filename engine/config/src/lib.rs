@@ -21,7 +21,6 @@ mod listeners;
 pub mod meta_properties;
 mod released;
 mod security;
-#[doc(hidden)]
 pub mod sources;
 mod tiers;
 mod unknown;
@@ -30,7 +29,6 @@ mod values;
 mod variables;
 
 pub use endpoints::{ValueFault, parse_endpoint, parse_first_voters, parse_remote, parse_remotes};
-#[doc(hidden)]
 pub use endpoints::{is_wildcard, parse_voters};
 pub use error::ConfigError;
 pub use listeners::Listener;
@@ -224,7 +222,6 @@ pub enum Wait {
 impl ServerConfig {
     /// Returns whether the fetch timeout was left unset, in which case it adapts and the default is
     /// only an upper bound.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_fetch_timeout_adaptive(&self) -> bool {
         described::has_default_value(&self.described, &keys::FETCH_TIMEOUT, self.fetch_timeout_ms)
@@ -232,7 +229,6 @@ impl ServerConfig {
 
     /// Returns whether the node may start on a file system that can lose data
     /// (`log.dirs.any.file.system`).
-    #[doc(hidden)]
     #[must_use]
     pub fn allows_any_file_system(&self) -> bool {
         self.is_key_set_to_value(&keys::ANY_FILE_SYSTEM, "true")
@@ -240,35 +236,30 @@ impl ServerConfig {
 
     /// Returns whether the voter that would commit fastest should lead
     /// (`quorum.leader.prefer.fastest`).
-    #[doc(hidden)]
     #[must_use]
     pub fn prefers_fastest_leader(&self) -> bool {
         !self.is_key_set_to_value(&keys::LEADER_PREFER_FASTEST, "false")
     }
 
     /// Returns whether bootstrapping a quorum requires all initial voters (`quorum.founding=all`).
-    #[doc(hidden)]
     #[must_use]
     pub fn bootstrap_needs_all_voters(&self) -> bool {
         self.is_key_set_to_value(&keys::FOUNDING, "all")
     }
 
     /// Returns whether `internal.quorum.new.addresses` is set, which skips the wait at bootstrap.
-    #[doc(hidden)]
     #[must_use]
     pub fn skips_bootstrap_wait(&self) -> bool {
         self.is_key_set_to_value(&keys::NEW_ADDRESSES, "true")
     }
 
     /// Returns whether the node is a scratch quorum of an archive (`internal.quorum.scratch`).
-    #[doc(hidden)]
     #[must_use]
     pub fn is_scratch_quorum(&self) -> bool {
         self.is_key_set_to_value(&keys::SCRATCH, "true")
     }
 
     /// Returns the value of `quorum.name`, if it is set.
-    #[doc(hidden)]
     #[must_use]
     pub fn quorum_name(&self) -> Option<&str> {
         let given = described::explicit_value(&self.described, &keys::QUORUM_NAME);
@@ -276,7 +267,6 @@ impl ServerConfig {
     }
 
     /// Returns the value of `broker.rack`, if it is set.
-    #[doc(hidden)]
     #[must_use]
     pub fn rack(&self) -> Option<&str> {
         let given = described::explicit_value(&self.described, &keys::RACK);
@@ -284,14 +274,12 @@ impl ServerConfig {
     }
 
     /// Returns whether the node picks the CPUs of its loops itself (`quorate.pin.cpus=auto`).
-    #[doc(hidden)]
     #[must_use]
     pub fn pins_cpus_automatically(&self) -> bool {
         self.pin_cpus.is_empty() && self.is_key_set_to_value(&keys::PIN_CPUS, "auto")
     }
 
     /// Returns whether the segment size was configured explicitly.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_segment_size_explicit(&self) -> bool {
         let keys = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
@@ -299,7 +287,6 @@ impl ServerConfig {
     }
 
     /// Returns whether the limit of client connections was configured explicitly.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_connections_max_explicit(&self) -> bool {
         self.connections_max != DEFAULT_CONNECTIONS_MIN
@@ -307,7 +294,6 @@ impl ServerConfig {
     }
 
     /// Returns the limit of connections to the controller listeners, if it was configured.
-    #[doc(hidden)]
     #[must_use]
     pub fn controller_connections_max(&self) -> Option<usize> {
         let value = described::explicit_value(&self.described, &keys::CONTROLLER_CONNECTIONS_MAX);
@@ -315,7 +301,6 @@ impl ServerConfig {
     }
 
     /// Returns whether the admin listener was configured explicitly.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_admin_listener_explicit(&self) -> bool {
         described::explicit_value(&self.described, &keys::ADMIN_LISTENER).is_some()

@@ -11,7 +11,6 @@ use time::UtcDateTime;
 
 /// The name of the marker file that prevents an embedded node from restarting after its state
 /// machine has diverged.
-#[doc(hidden)]
 pub const DIVERGENCE_MARKER_FILE: &str = "state-differs";
 
 use crate::uuid;
@@ -191,7 +190,6 @@ impl Meta {
     }
 
     /// Returns the cluster ID, or `None` if it has yet to be learned from the quorum.
-    #[doc(hidden)]
     #[must_use]
     pub fn known_cluster_id(&self) -> Option<&str> {
         Some(&*self.cluster_id).filter(|id| *id != FROM_QUORUM)
@@ -217,7 +215,6 @@ pub fn write_durably(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
 }
 
 /// Fsyncs `dir`, which makes file creations and renames in it durable.
-#[doc(hidden)]
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     FileDisk.sync_dir(dir)
 }

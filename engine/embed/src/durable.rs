@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 use std::thread::Thread;
 
 /// The latest epoch and log end that a node has stored since its start.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct DurableProgress {
     epoch: AtomicI32,

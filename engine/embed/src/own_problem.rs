@@ -5,7 +5,6 @@ use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::NodeId;
 
 /// A handle for reporting one problem of this node itself.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct LocalProblemReporter {
     problems: Problems,

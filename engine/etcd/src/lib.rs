@@ -10,7 +10,6 @@
 //! See docs/etcd.md for the manual. This library exists for the `quorate-etcd` binary and its
 //! tests, and its API can change in any release.
 
-#![doc(hidden)]
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods)] // this code never runs on the engine's event loops
 

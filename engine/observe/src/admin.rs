@@ -13,7 +13,6 @@
 //! | `/api/status`, `/api/history` | the data behind the status page, as JSON |
 
 mod connections;
-#[doc(hidden)]
 pub mod exposition;
 mod groups;
 mod health;
@@ -52,7 +51,6 @@ use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
 pub use status::ProblemJson;
 
-#[doc(hidden)]
 pub use connections::connections_max;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -95,7 +93,6 @@ pub struct Facts {
 }
 
 /// Information about the file system that holds the log.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct FileSystemInfo {
     /// The file system type, such as `ext4`.
@@ -140,7 +137,6 @@ pub struct Admin {
 
 /// Exposes the HTTP parser for fuzzing. Returns `None` if `bytes` is incomplete, and otherwise
 /// whether it is an acceptable request.
-#[doc(hidden)]
 #[must_use]
 pub fn is_valid_http_request(bytes: &[u8]) -> Option<bool> {
     match http::parse(bytes) {
@@ -166,7 +162,6 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
 }
 
 /// The admin endpoints of one node, shared by the listener thread and an embedding application.
-#[doc(hidden)]
 pub struct Pages(Mutex<RequestHandler>);
 
 impl Pages {

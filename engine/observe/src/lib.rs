@@ -14,7 +14,6 @@
 
 pub mod admin;
 pub mod clock;
-#[doc(hidden)]
 pub mod latency;
 pub mod metrics;
 pub mod observer;

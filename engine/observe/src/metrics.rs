@@ -8,7 +8,6 @@
 mod cell;
 mod histogram;
 mod labelled;
-#[doc(hidden)]
 pub mod loops;
 mod refusals;
 mod replication;
@@ -34,7 +33,6 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 
 /// Statistics of the process's logging queue.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 pub struct LogQueue {
     /// The number of lines waiting to be written to standard error.
     pub waiting: i64,
@@ -262,14 +260,12 @@ impl BackgroundCounts {
     const FULL_DISK_SENTINEL: u64 = 1;
 
     /// Records the measured number of free bytes on the disk of the log.
-    #[doc(hidden)]
     pub fn set_free_bytes(&self, bytes: u64) {
         let stored = bytes.max(Self::FULL_DISK_SENTINEL);
         self.disk_free.store(stored, Relaxed);
     }
 
     /// Returns the number of free bytes on the disk of the log, if it has been measured.
-    #[doc(hidden)]
     #[must_use]
     pub fn free_bytes(&self) -> Option<u64> {
         match self.disk_free.load(Relaxed) {

@@ -84,7 +84,6 @@ impl Observer {
     /// Creates an observer that writes to `metrics` and answers status requests through
     /// `status_responder`. Commits slower than `commit_slow_ms` are logged, unless it is 0.
     #[must_use]
-    #[doc(hidden)]
     pub fn start(
         metrics: Arc<Metrics>,
         status_responder: Respondent,
@@ -239,14 +238,12 @@ impl Observer {
     }
 
     /// Records the delays of the readers that were served since the last call.
-    #[doc(hidden)]
     #[inline]
     pub fn record_reader_delays(&self, readers: &mut ReaderStats) {
         readers.report_waits(|wait_ns| self.reader_metrics.delay.record(wait_ns));
     }
 
     /// Publishes the number of readers and the bytes that were sent to them.
-    #[doc(hidden)]
     pub fn publish_readers(&self, readers: &ReaderStats) {
         self.reader_metrics.count.set_size(readers.reader_count());
         self.reader_metrics.sent_bytes.set(readers.sent_bytes());
@@ -265,7 +262,6 @@ impl Observer {
 
     /// Publishes the metrics of an iteration that only moved records. Unlike [`Self::on_worked`],
     /// does not check for problems.
-    #[doc(hidden)]
     #[inline(always)]
     pub fn finish_fast_path_iteration(&mut self, now: Instant, worked: Instant, replica: &Replica) {
         self.publish_append_metrics(now, replica.raft());
@@ -295,7 +291,6 @@ impl Observer {
     }
 
     /// Logs the changes among the quorum's slow parts.
-    #[doc(hidden)]
     pub fn on_slow_parts(&mut self, now: Instant, parts: &[quorate_raft::SlowPart]) {
         self.slow_part_log.update(now, parts);
     }
@@ -351,7 +346,6 @@ impl Observer {
     }
 
     /// Publishes the cluster id that the node has adopted from its quorum.
-    #[doc(hidden)]
     pub fn on_cluster_id(&self, id: &str) {
         self.status_responder.set_cluster_id(id);
     }
@@ -384,14 +378,12 @@ impl Observer {
 
     /// Returns whether the status page has requested the leader's view of the quorum since the last
     /// call.
-    #[doc(hidden)]
     #[must_use]
     pub fn take_leader_view_request(&self) -> bool {
         self.status_responder.take_leader_view_request()
     }
 
     /// Stores the leader's DescribeQuorum response for the status page.
-    #[doc(hidden)]
     pub fn on_leader_quorum_view(&mut self, now: Instant, response: Option<ApiResponse>) {
         if let Some(ApiResponse::DescribeQuorum(response)) = response
             && let Some(view) = response.partition_with_leader()
@@ -401,7 +393,6 @@ impl Observer {
     }
 
     /// Sets the address of this node's status page, to which other nodes link while it leads.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_status_page(self, status_page: Option<StatusPage>) -> Self {
         Self {
@@ -411,7 +402,6 @@ impl Observer {
     }
 
     /// Sets the value of `log.unflushed.max.bytes`, which the metrics report.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_unflushed_bytes_max(mut self, bytes: usize) -> Self {
         self.unflushed_bytes_max = bytes;
@@ -420,7 +410,6 @@ impl Observer {
 
     /// Explains the commit latency, given the round trip to each follower. Returns `None` unless
     /// this node leads.
-    #[doc(hidden)]
     pub fn latency_report(
         &self,
         now: Instant,
@@ -445,7 +434,6 @@ impl Observer {
     }
 
     /// Sends the node's status to the admin listener if a request is pending.
-    #[doc(hidden)]
     pub fn maybe_answer_with(
         &mut self,
         now: Now,

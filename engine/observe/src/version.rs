@@ -8,11 +8,9 @@ pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("QUORATE_VERSI
 
 /// The text that follows the version in `--version`. It is empty for a plain build, and otherwise
 /// names the kind of build, as in ` (profile-guided build)`.
-#[doc(hidden)]
 pub const BUILD_KIND_SUFFIX: &str = env!("QUORATE_BUILD_KIND_SUFFIX");
 
 /// [`VERSION`], followed by [`BUILD_KIND_SUFFIX`].
-#[doc(hidden)]
 pub const VERSION_AND_BUILD_KIND: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     env!("QUORATE_VERSION_SUFFIX"),

@@ -174,7 +174,6 @@ pub struct Following {
 
 impl Following {
     /// Returns whether a log that ends at `log_end` reaches the leader's high watermark.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn has_all_committed_records(&self, log_end: Offset) -> bool {

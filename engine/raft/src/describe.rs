@@ -46,7 +46,6 @@ impl Raft {
 
     /// Returns the voters that are running with a different data directory than the voter set
     /// names. A leader reports all such voters, and a follower reports only itself.
-    #[doc(hidden)]
     pub fn voters_with_wrong_directory(&self, now: Instant) -> impl Iterator<Item = NodeId> {
         let is_live = move |one: &Progress| one.is_live(now, self.config.fetch_timeout_ms);
         let is_replaced = move |id: &NodeId| match &self.state {
@@ -68,7 +67,6 @@ impl Raft {
     }
 
     /// Returns the offset up to which voter `id` has flushed. Only a leader knows this.
-    #[doc(hidden)]
     #[must_use]
     pub fn voter_flushed_offset(&self, id: NodeId) -> Option<crate::Offset> {
         match &self.state {

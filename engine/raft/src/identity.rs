@@ -71,7 +71,6 @@ const HAS_DISK_ID_MARKER: u64 = 0x5164;
 ///
 /// `disk` stays the same across restarts and changes when the directory is wiped. Older releases
 /// store and forward the id as an opaque number.
-#[doc(hidden)]
 #[must_use]
 pub fn new_process_start_id(disk: u32, random: u64) -> u64 {
     const LOW: u64 = 0xff_ffff;
@@ -553,7 +552,6 @@ impl Raft {
 
     /// Returns the latest persisted version of [`Raft::holders`], the table of which process acts
     /// as each voter.
-    #[doc(hidden)]
     #[must_use]
     pub fn stored_voter_table_version(&self) -> u64 {
         let identities = self.voter_process_table.as_ref();

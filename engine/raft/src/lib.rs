@@ -150,13 +150,11 @@ pub use mutant::{Guard, Mutant};
 pub use output::*;
 pub use raft::Raft;
 pub use replication::arrival::RESPONSE_RATE_MIN;
-#[doc(hidden)]
 pub use replication::confirm::ConfirmationRound;
 pub use replication::pacer::Pacer;
 pub use replication::pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use replication::snapshot::{ANY_EPOCH, StoredSnapshot};
 pub use replication::standing::Standing;
-#[doc(hidden)]
 pub use speed::{
     diagnosis::SlowPart,
     meter::SPEED_PROBE_TIMEOUT_MS,
@@ -169,6 +167,5 @@ pub use startup::StoredState;
 pub use transfer::HandOver;
 pub use transfer::slow_disk::SlowDisk;
 pub use transfer::trouble::{DiskTrouble, OffsetRange};
-#[doc(hidden)]
 pub use transfer::{FASTER_VOTER_REASON, PREFERRED_VOTER_REASON};
 pub use types::*;

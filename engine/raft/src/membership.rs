@@ -373,7 +373,6 @@ impl Raft {
 
     /// Returns the key of the replica with the given node id and [start id](crate#start-id), if it
     /// fetches from this leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn find_replica_by_start_id(
         &self,
@@ -586,7 +585,6 @@ impl Raft {
 
     /// Returns the time in ms until a new leader can expect to know all running observers. They
     /// must first time out on the previous leader and then find this one.
-    #[doc(hidden)]
     #[must_use]
     pub fn ms_until_observers_known(&self, now: Instant) -> u64 {
         let State::Leader(leader) = &self.state else {
@@ -921,7 +919,6 @@ impl Raft {
 
     /// Returns whether the current reassignment removes this voter, which leaves it out of the
     /// leader's list of preferred successors.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_voter_being_removed(&self, key: ReplicaKey) -> bool {
         let reassignment = self

@@ -252,13 +252,11 @@ pub struct CleanupReport {
     pub compacted_end: Offset,
     /// The offset below which retention has removed the sender's records, if the sender reports it.
     /// The value is [`Self::REMOVAL_IN_PROGRESS`] while that offset may still rise.
-    #[doc(hidden)]
     pub removed_end: Option<Offset>,
 }
 
 impl CleanupReport {
     /// The `removed_end` of a replica that is still finishing a removal which it began as leader.
-    #[doc(hidden)]
     pub const REMOVAL_IN_PROGRESS: Offset = Offset(-2);
 
     /// Creates a report from a wall-clock time and a compacted offset.

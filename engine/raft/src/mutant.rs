@@ -170,7 +170,6 @@ impl Mutant {
 
 /// A guard of the module `identity` that the simulator can disable. These bugs are not variants of
 /// [`Mutant`], because that enum is released.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guard {
     /// Replicas compare the first batches of their epochs.
@@ -212,13 +211,11 @@ impl Raft {
     }
 
     /// Injects a bug: a candidate gives up its epoch while a needed voter is storing its vote.
-    #[doc(hidden)]
     pub fn make_candidate_impatient(&mut self) {
         self.injected_bug.is_candidate_impatient = true;
     }
 
     /// Injects a bug: `guard` never applies.
-    #[doc(hidden)]
     pub fn disable_guard(&mut self, guard: Guard) {
         self.injected_bug.disabled_guard = Some(guard);
         if guard == Guard::Rollback {
@@ -235,7 +232,6 @@ impl Raft {
     }
 
     /// Injects a bug: a leader hands over to any voter that is faster at the moment.
-    #[doc(hidden)]
     pub fn make_leader_flap(&mut self) {
         self.injected_bug.is_leader_flapping = true;
     }

@@ -318,7 +318,6 @@ impl Raft {
     }
 
     /// Repeats [`Self::finish_turn`] within one iteration, after its outputs were executed.
-    #[doc(hidden)]
     pub fn continue_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.respond_to_ready_fetches(now, out);
         self.request_leadership_confirmation(now, out);
@@ -394,7 +393,6 @@ impl Raft {
 
     /// Returns the highest offset known to be committed, which a new leader keeps from before its
     /// election.
-    #[doc(hidden)]
     #[must_use]
     pub fn committed_offset(&self) -> Option<Offset> {
         self.committed_offset

@@ -240,14 +240,12 @@ impl Raft {
 
     /// Sets whether this replica is allowed to lead. If not, it resigns on its next input and
     /// starts no elections, but still votes and follows.
-    #[doc(hidden)]
     pub fn set_may_lead(&mut self, may_lead: bool) {
         self.leader_eligibility.set_may_lead(may_lead);
     }
 
     /// Returns whether replica `key` has told this leader that it is not allowed to lead. Such a
     /// replica is not promoted, because a quorum of them could elect no leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_ineligible_to_lead(&self, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
@@ -259,7 +257,6 @@ impl Raft {
     }
 
     /// Returns the live replicas that have told this leader that they are not allowed to lead.
-    #[doc(hidden)]
     #[must_use]
     pub fn replicas_ineligible_to_lead(&self, now: Instant) -> Vec<ReplicaKey> {
         let State::Leader(leader) = &self.state else {
@@ -275,7 +272,6 @@ impl Raft {
     }
 
     /// Returns whether this replica is allowed to lead. See [`Raft::set_may_lead`].
-    #[doc(hidden)]
     #[must_use]
     pub fn may_lead(&self) -> bool {
         self.leader_eligibility.may_lead()

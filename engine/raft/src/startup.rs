@@ -28,7 +28,6 @@ use crate::types::{Epoch, Instant, Offset};
 use alloc::vec::Vec;
 
 /// The stored state that a replica starts with.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct StoredState {
     pub election: ElectionState,
@@ -105,7 +104,6 @@ impl Raft {
     /// # Panics
     /// Panics if the local node id is negative. Also panics if the log or the election state is
     /// inconsistent, but recovery has already validated both.
-    #[doc(hidden)]
     pub fn open(
         config: Config,
         stored: StoredState,

@@ -307,7 +307,6 @@ impl Raft {
 
     /// Starts a leadership transfer because this leader's state machine lags far behind that of
     /// `successor`. A transfer already in progress takes precedence.
-    #[doc(hidden)]
     pub fn transfer_for_state_machine_lag(
         &mut self,
         now: Instant,
@@ -324,7 +323,6 @@ impl Raft {
     }
 
     /// Resigns if this replica leads. It may be elected again in a later epoch.
-    #[doc(hidden)]
     pub fn end_own_epoch(&mut self, now: Instant, reason: &'static str, out: &mut Outputs) {
         if matches!(self.state, State::Leader(_)) {
             self.resign(now, reason, out);

@@ -101,7 +101,6 @@ impl Instant {
     }
 
     /// Returns the instant `ms` milliseconds earlier, saturating at zero.
-    #[doc(hidden)]
     #[must_use]
     pub fn minus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_sub(ms.saturating_mul(1_000_000)))
@@ -124,7 +123,6 @@ impl Instant {
     }
 
     /// Returns the whole microseconds elapsed since `earlier`, saturating at zero.
-    #[doc(hidden)]
     #[must_use]
     pub fn us_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0) / 1000
@@ -161,7 +159,6 @@ impl Endpoint {
     }
 
     /// Returns the placeholder endpoint for a voter that is configured without an address.
-    #[doc(hidden)]
     #[must_use]
     pub fn unknown() -> Self {
         Self {
@@ -171,7 +168,6 @@ impl Endpoint {
     }
 
     /// Returns whether this is a real address instead of the placeholder with port 0.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_known(&self) -> bool {
         self.port != 0

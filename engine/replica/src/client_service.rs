@@ -54,7 +54,6 @@ mod voters;
 mod waiting;
 
 use crate::now::Now;
-#[doc(hidden)]
 pub use crate::released::{LeaderQuestion, random_u64};
 use crate::replica::{ReadId, Replica};
 use crate::work::batch_check::BatchJobResult;
@@ -74,7 +73,6 @@ use quorate_raft::{ErrorCode, Instant, Offset, Role};
 use quorate_security::{SecurityError, answer_without_security};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
-#[doc(hidden)]
 pub use reader_stats::ReaderStats;
 use std::sync::Arc;
 use unknown_topics::UnknownTopicLogger;
@@ -90,7 +88,6 @@ pub struct ClientService {
 
 impl ClientService {
     /// Creates a service for the node and log described by `identity`.
-    #[doc(hidden)]
     #[must_use]
     pub fn start(
         identity: Arc<Identity>,
@@ -122,7 +119,6 @@ impl ClientService {
 
     /// Passes the users and ACL rules in the log to access control. Call this before accepting
     /// client connections.
-    #[doc(hidden)]
     pub fn sync_access_control(&mut self, now: Now, replica: &mut Replica) {
         let mut none = Vec::new();
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, &mut none);
@@ -134,7 +130,6 @@ impl ClientService {
     ///
     /// # Errors
     /// Returns the reason why the node must stop.
-    #[doc(hidden)]
     pub fn check_access_control_enabled(&self, replica: &Replica) -> Result<(), SecurityError> {
         match (&self.broker.options.access_control, replica.derived_state()) {
             (Some(guard), Some(log)) => {
@@ -145,7 +140,6 @@ impl ClientService {
     }
 
     /// Returns the nodes with a client endpoint that are in contact with the leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn nodes_in_contact(&self, now: Now, replica: &Replica) -> Vec<quorate_raft::NodeId> {
         self.broker.advertised_nodes(now, replica)
@@ -157,7 +151,6 @@ impl ClientService {
     }
 
     /// Replaces the node's identity after it has adopted its quorum's cluster id.
-    #[doc(hidden)]
     pub fn set_identity(&mut self, identity: Arc<Identity>) {
         self.broker.identity = identity;
     }
@@ -187,7 +180,6 @@ impl ClientService {
     }
 
     /// Returns the statistics of the consumers that fetch from this node.
-    #[doc(hidden)]
     #[inline]
     pub fn reader_stats(&mut self) -> &mut ReaderStats {
         &mut self.pending_requests.readers.stats

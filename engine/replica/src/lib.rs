@@ -10,7 +10,6 @@
 //! - [`member`] combines the two, and adds graceful shutdown.
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod bulk;
 pub mod client_service;
 mod key_index;
@@ -21,6 +20,5 @@ pub mod replica;
 mod work;
 
 pub use now::Now;
-#[doc(hidden)]
 pub use released::{directory, tail};
 pub use work::{Emitted, Work};

@@ -18,7 +18,6 @@ mod iterations;
 
 use crate::client_service::{Answer, BatchChecked, ClientService, Lane, Reply};
 use crate::now::Now;
-#[doc(hidden)]
 pub use crate::released::Action;
 use crate::replica::{FULL_DISK_RETRY_MS, Replica};
 use crate::work::{Emitted, Work};
@@ -137,7 +136,6 @@ impl Member {
     }
 
     /// Returns whether [`Self::next_work`] may have work to return.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn has_work(&self) -> bool {
@@ -154,7 +152,6 @@ impl Member {
     /// This avoids the per-item moves of [`Self::next_work`]. The caller must pass each item to
     /// [`Self::on_replica_output`], and take the batches of each run with
     /// [`Self::take_appended_batch`].
-    #[doc(hidden)]
     #[inline]
     pub fn swap_replica_outputs(&mut self, empty: &mut VecDeque<Emitted>) -> bool {
         let has_some = !self.replica.emitted.is_empty();
@@ -165,7 +162,6 @@ impl Member {
     }
 
     /// Takes the next batch of a run that [`Emitted::Appended`] has announced.
-    #[doc(hidden)]
     #[inline]
     pub fn take_appended_batch(&mut self) -> StampedBatch {
         let batch = self.replica.take_appended_batch();
@@ -175,7 +171,6 @@ impl Member {
 
     /// Returns whether the input since all work was last executed has produced more than one run of
     /// batches.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn has_work_besides_appends(&self) -> bool {
@@ -186,7 +181,6 @@ impl Member {
 
     /// Swaps the pending client responses into `empty`, unless other work must come first. Returns
     /// whether it did.
-    #[doc(hidden)]
     #[inline]
     pub fn swap_responses(&mut self, empty: &mut Vec<Answer>) -> bool {
         let are_next = !self.responses.is_empty()
@@ -199,7 +193,6 @@ impl Member {
     }
 
     /// Reclaims the buffers of a sent Fetch response for reuse.
-    #[doc(hidden)]
     #[inline]
     pub fn recycle_fetch_response(&mut self, answer: &mut Answer) {
         if let Reply::Response(ApiResponse::Fetch(response)) = &mut answer.reply {
@@ -210,7 +203,6 @@ impl Member {
 
     /// Returns the next work item for the driver. It may be called in the middle of an iteration to
     /// send responses early.
-    #[doc(hidden)]
     #[inline(never)]
     pub fn next_work(&mut self, now: Now) -> Option<Work> {
         loop {
@@ -230,7 +222,6 @@ impl Member {
     /// Returns the next work item of the member itself, or advances the shutdown if there is none.
     /// The replica's outputs must have been executed. A shutdown can add new ones, so check
     /// [`Self::has_work`] after `None`.
-    #[doc(hidden)]
     #[inline(never)]
     pub fn next_work_except_replica_outputs(&mut self, now: Now) -> Option<Work> {
         if let Some(task) = self.pending_work.pop_front() {
@@ -259,7 +250,6 @@ impl Member {
     }
 
     /// Handles a client request by reference, so that the caller can reuse its buffers.
-    #[doc(hidden)]
     pub fn on_client_request_by_ref(
         &mut self,
         now: Now,
@@ -346,7 +336,6 @@ impl Member {
     ///
     /// # Errors
     /// See [`Self::on_election_persisted`].
-    #[doc(hidden)]
     pub fn on_history_file_written(&mut self, now: Now, result: io::Result<()>) -> io::Result<()> {
         let is_stored = self.check_state_file_write(now, result)?;
         self.replica.on_history_file_written(now, is_stored);
@@ -442,7 +431,6 @@ impl Member {
 
     /// Notifies the client service and the group hold of a single append, commit, role change or
     /// read result that the replica emitted. The batches of a run are reported as they are taken.
-    #[doc(hidden)]
     #[inline]
     pub fn on_replica_output(&mut self, now: Now, emitted: &mut Emitted) {
         self.update_append_forecast(emitted);

@@ -61,9 +61,7 @@ mod waits;
 
 use crate::key_index::batch_keys::KeyHasher;
 use crate::now::Now;
-#[doc(hidden)]
 pub use crate::released::Effect;
-#[doc(hidden)]
 pub use crate::work::batch_check::RecordFilter;
 pub use crate::work::read_id::ReadId;
 pub use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
@@ -188,7 +186,6 @@ pub struct Replica {
 impl Replica {
     /// Creates a replica from a new Raft core and a recovered log. `raft_outputs` holds what the
     /// core emitted during its construction.
-    #[doc(hidden)]
     #[must_use]
     pub fn start(
         raft: Raft,
@@ -272,7 +269,6 @@ impl Replica {
 
     /// Returns the state derived from the whole log, or `None` while it is being rebuilt after a
     /// truncation.
-    #[doc(hidden)]
     #[must_use]
     pub fn derived_state(&self) -> Option<&DerivedState> {
         self.derived.replay.up_to_date_state()
@@ -297,13 +293,11 @@ impl Replica {
     }
 
     /// Sets the limit for [`Self::is_backpressured`]. By default there is none.
-    #[doc(hidden)]
     pub fn set_unflushed_bytes_max(&mut self, bytes: usize) {
         self.unflushed_bytes_max = bytes;
     }
 
     /// Returns whether the driver must pause client requests because too many bytes are unflushed.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_backpressured(&self) -> bool {
@@ -316,7 +310,6 @@ impl Replica {
     }
 
     /// Reclaims a response's record vector for reuse.
-    #[doc(hidden)]
     pub fn recycle_record_buffer(&mut self, records: Vec<Bytes>) {
         self.log_tail.recycle(records);
     }
@@ -329,7 +322,6 @@ impl Replica {
 
     /// Forces a full iteration. Call this after any input other than peer messages, client requests
     /// and flushes.
-    #[doc(hidden)]
     pub fn request_full_iteration(&mut self) {
         self.is_replication_only = false;
     }
@@ -353,7 +345,6 @@ impl Replica {
     }
 
     /// Starts a leadership confirmation round. See [`Raft::begin_confirmation_round`].
-    #[doc(hidden)]
     pub fn begin_confirmation_round(&mut self, now: Now) -> Option<ConfirmationRound> {
         self.raft.begin_confirmation_round(now.instant)
     }
@@ -364,7 +355,6 @@ impl Replica {
     }
 
     /// Returns the directory that contains the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn log_dir(&self) -> &std::path::Path {
         self.segment_index.dir()
@@ -398,7 +388,6 @@ impl Replica {
     ///
     /// The first corrupt batch and all later ones are reported and ignored. If the very first batch
     /// is corrupt, the whole response is treated as an error.
-    #[doc(hidden)]
     pub fn on_stamped_response(
         &mut self,
         now: Now,

@@ -23,7 +23,6 @@ use snapshot_tasks::SnapshotTask;
 
 /// An action for the driver to execute. Actions must be started in the order they are emitted.
 #[derive(Debug)]
-#[doc(hidden)]
 #[repr(u8)] // a plain tag is quicker to test
 pub enum Work {
     /// Send a request to a peer, superseding any request still in flight to that peer.
@@ -64,7 +63,6 @@ pub enum Work {
 
 /// An output of the replica. The member passes work on to the driver and handles the rest itself.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum Emitted {
     Work(Work),
     /// This many batches have been appended. The driver must take each of them from

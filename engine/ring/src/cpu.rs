@@ -41,7 +41,6 @@ pub fn pin_to_cpu(cpu: usize) -> io::Result<()> {
 ///
 /// # Errors
 /// Fails if the threads cannot be listed or moved.
-#[doc(hidden)]
 pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     let others = remove_cpus(sched_getaffinity(None)?, cpus);
     if cpus.is_empty() || others.count() == 0 {
@@ -110,7 +109,6 @@ pub fn unpin_thread_callback() -> impl FnOnce() + Send {
 /// Stops the calling thread from preempting an event loop when it wakes up (`SCHED_BATCH`). The
 /// thread keeps its nice value and its I/O priority, and so its full share of a busy CPU or disk.
 /// Failure is ignored, since it affects only latency.
-#[doc(hidden)]
 pub fn run_as_batch_thread() {
     set_scheduling_policy(libc::SCHED_BATCH);
 }

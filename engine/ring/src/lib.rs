@@ -55,7 +55,6 @@ extern crate self as quorate_ring;
 mod harness;
 
 mod buffer;
-#[doc(hidden)]
 pub mod clocks;
 mod completion;
 mod cpu;
@@ -78,11 +77,8 @@ mod write_back;
 pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
-#[doc(hidden)]
 pub use cpu::{reapply_cpu_reservation, run_as_batch_thread, unpin_thread_callback};
-#[doc(hidden)]
 pub use lease::is_open_elsewhere;
-#[doc(hidden)]
 pub use map::ReadOnlyMmap;
 pub use names::{bind_all, use_built_in_resolver};
 pub use open_files::raise_open_files_limit;
@@ -91,7 +87,6 @@ pub use ring::{Ring, probe};
 pub use setup::{Engine, Facility, RingConfig, RingError};
 pub use tcp::{Delivered, delivered};
 pub use waker::Waker;
-#[doc(hidden)]
 pub use write_back::write_back_page_cache;
 
 #[cfg(test)]

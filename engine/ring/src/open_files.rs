@@ -3,7 +3,6 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Raises the soft limit on open files to the hard limit, and returns the limit now in effect.
-#[doc(hidden)]
 #[must_use]
 pub fn raise_open_files_limit() -> usize {
     let limit = getrlimit(Resource::Nofile);

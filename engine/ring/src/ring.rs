@@ -119,7 +119,6 @@ impl Ring {
 
     /// Sends as much of `parts` as the socket accepts, waiting only if it accepts nothing. The
     /// completion has the byte count and an empty buffer.
-    #[doc(hidden)]
     pub fn send_vectored(&mut self, socket: &Arc<OwnedFd>, parts: Vec<Bytes>, user: u64) {
         let socket = socket.clone();
         let parts = VectoredSend::new(parts);
@@ -214,7 +213,6 @@ impl Ring {
 
     /// Offloads all file writes to kernel worker threads. Starting them inline is faster, but
     /// blocks the loop whenever the file system blocks.
-    #[doc(hidden)]
     pub fn offload_writes_to_workers(&mut self) {
         if let Backend::Uring(uring) = &mut self.backend {
             uring.offloads_writes_to_workers = true;
@@ -223,7 +221,6 @@ impl Ring {
 
     /// Changes [`RingConfig::disk_threads`] for later operations. They stay on io_uring if no
     /// thread can be started. Do not call this between the operations of a linked chain.
-    #[doc(hidden)]
     pub fn use_disk_threads(&mut self, is_on: bool) {
         if let Backend::Uring(uring) = &mut self.backend {
             uring.use_disk_threads(is_on);
@@ -235,7 +232,6 @@ impl Ring {
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    #[doc(hidden)]
     pub fn prestart_disk_thread(&mut self) -> io::Result<()> {
         match &mut self.backend {
             Backend::Uring(uring) => uring.prestart_disk_thread(),
@@ -245,7 +241,6 @@ impl Ring {
 
     /// Returns the number of disk operations that went to a disk thread because io_uring lacked a
     /// worker or memory.
-    #[doc(hidden)]
     #[must_use]
     pub fn rerouted_disk_op_count(&self) -> u64 {
         match &self.backend {
@@ -370,7 +365,6 @@ pub fn probe() -> Result<(), RingError> {
 impl RingConfig {
     /// Returns the default configuration, falling back to the thread engine if io_uring is
     /// unavailable. Intended for tests.
-    #[doc(hidden)]
     #[must_use]
     pub fn available() -> Self {
         Self {

@@ -398,7 +398,6 @@ impl Agent {
     /// # Panics
     /// Panics if an invariant is violated, which is a bug. No input from a peer or from the
     /// application can cause that.
-    #[doc(hidden)]
     pub fn check_invariants(&self) {
         self.components.check_invariants();
         self.outbox.check_invariants(&self.shared_progress);

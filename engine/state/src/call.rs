@@ -66,7 +66,6 @@ impl AdminCall {
 
 impl Call {
     /// Allows later proposals to overtake this call, if it is a proposal.
-    #[doc(hidden)]
     #[must_use]
     pub fn unordered(mut self) -> Self {
         if let CallKind::Propose { is_ordered, .. } = &mut self.0 {

@@ -41,7 +41,6 @@ pub use quorate_replica::replica::{Fault, Health};
 pub use record::{Applied, Committed, Proposal, Record};
 
 /// Internals that the node and the simulator drive. They may change in any release.
-#[doc(hidden)]
 pub mod driver {
     pub use crate::agent::Agent;
     pub use crate::agent::context::{Limits, Outbox};

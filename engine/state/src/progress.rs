@@ -80,7 +80,6 @@ impl Progress {
 
     /// Returns whether the replica and its leader refuse each other, so that the state may hold
     /// changes that the quorum lacks.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_refused(&self) -> bool {
         self.is_refused.load(Ordering::Relaxed)

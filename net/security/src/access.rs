@@ -6,7 +6,6 @@
 
 /// A connection's listener and permissions. The default is an unrestricted client on the first
 /// listener.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ConnectionAccess {
     /// The index of the client's listener in the configuration, or `None` for the first client

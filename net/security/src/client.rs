@@ -148,7 +148,6 @@ impl ClientSecurity {
     }
 
     /// Disables the plaintext fallback. Returns `None` if TLS is not configured.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_plaintext_fallback(self) -> Option<Self> {
         self.tls
@@ -181,7 +180,6 @@ impl ClientSecurity {
     ///
     /// # Errors
     /// Fails if the server's certificate is no longer trusted.
-    #[doc(hidden)]
     pub fn revalidate_server(
         &self,
         channel: &mut Channel,

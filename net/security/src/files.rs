@@ -54,7 +54,6 @@ impl Files {
 
     /// Returns a snapshot of all files read so far.
     #[must_use]
-    #[doc(hidden)]
     pub fn contents(self) -> Contents {
         self.0.into_inner()
     }

@@ -39,12 +39,10 @@ pub use node::*;
 pub use settings::{LOGIN_KEYS, ListenerSettings, NodeSettings, Protocol};
 pub use tls::channel::{Channel, Speaker};
 pub use tls::rules::CertificateRules;
-#[doc(hidden)]
 pub use tls::stores::QUORATE_SSL_CONFIG_KEYS;
 pub use tls::stores::{Lookup, STORE_KEYS};
 
 /// The parts of the TLS stack on which `quorate-etcd` builds its client listeners.
-#[doc(hidden)]
 pub mod tls_parts {
     pub use crate::files::Files as FileReader;
     pub use crate::tls::certificate::common_name;

@@ -98,7 +98,6 @@ pub struct LoginAnswer {
 }
 
 impl Login {
-    #[doc(hidden)]
     pub fn new(
         mechanisms: Arc<[Mechanism]>,
         users: CurrentUsersFn<Users>,
@@ -146,7 +145,6 @@ impl Login {
     /// Returns whether authentication may have failed because this node's users are stale. If so,
     /// close the connection without an error response: applications exit on an authentication error
     /// but retry after a disconnect.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_have_stale_users(&self) -> bool {
         self.users_snapshot.may_be_stale()
@@ -218,7 +216,6 @@ impl Login {
 
     /// Hands a PLAIN message to the hashing thread and returns `true`. Poll
     /// [`Self::take_password_check_result`] for the result. Returns `false` for other messages.
-    #[doc(hidden)]
     pub fn start_async_password_check(&mut self, message: &[u8]) -> bool {
         let is_plain = matches!(self.state, SaslState::Chosen(Mechanism::Plain));
         if is_plain {
@@ -232,13 +229,11 @@ impl Login {
         is_plain
     }
 
-    #[doc(hidden)]
     pub fn is_checking_password(&self) -> bool {
         matches!(self.state, SaslState::Checking(_))
     }
 
     /// Returns the result of the background password check once it has finished.
-    #[doc(hidden)]
     pub fn take_password_check_result(&mut self) -> Option<Result<LoginAnswer, SecurityError>> {
         let SaslState::Checking(result) = &mut self.state else {
             return None;

@@ -1,14 +1,12 @@
 //! Server-side security. All event loops of a node share its state through [`Guard`].
 
 mod authorizer;
-#[doc(hidden)]
 pub mod change;
 mod connection;
 mod enforcing;
 mod guard;
 mod logged;
 mod names;
-#[doc(hidden)]
 pub mod principal;
 mod protection;
 mod reloader;
@@ -32,7 +30,6 @@ pub use logged::changes::PlannedAccessChange;
 pub use logged::promotion::NodeAuthSource;
 pub use logged::switch::SecurityFileImport;
 pub use logged::view::{ReplicatedAccessState, is_import_complete};
-#[doc(hidden)]
 pub use reloader::PendingFileWrite;
 pub use reloader::Reloader;
 pub use restored::{
@@ -43,7 +40,5 @@ pub use rule_ref::format_acl_line;
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};
 pub use state::load_node_client_security;
 pub use unsecured::answer_without_security;
-#[doc(hidden)]
 pub use unswitched::missing::SecurityFileSet;
-#[doc(hidden)]
 pub use {connection::PendingJob, logged::lists::PendingListResponse};

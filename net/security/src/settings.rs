@@ -131,7 +131,6 @@ impl NodeSettings {
     }
 
     /// Returns whether `listener` requires a login or a certificate.
-    #[doc(hidden)]
     #[must_use]
     pub fn requires_authentication(&self, listener: &ListenerSettings) -> bool {
         let needs_certificate = self

@@ -77,7 +77,6 @@ pub fn client_chain_verifier(
 ///
 /// # Errors
 /// Fails if a certificate in `trusted` is malformed.
-#[doc(hidden)]
 pub fn server_chain_verifier(
     trusted: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<dyn ServerCertVerifier>, SecurityError> {
@@ -176,7 +175,6 @@ pub(crate) fn build_listener_config(
 }
 
 /// The loaded certificates and the options of a TLS listener.
-#[doc(hidden)]
 pub struct ListenerTlsOptions {
     pub certified_key: Arc<CertifiedKey>,
     /// The certificates that may sign those of clients, or `None` to ask clients for none.

@@ -53,14 +53,12 @@ impl Slot {
     }
 
     /// Returns whether the client identified itself as kafka-python in ApiVersions.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_kafka_python(&self) -> bool {
         self.client_software == ClientSoftware::KafkaPython
     }
 
     /// Returns whether the client identified itself as librdkafka or one of its bindings.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_librdkafka(&self) -> bool {
         self.client_software == ClientSoftware::Librdkafka || self.is_librdkafka_admin()
@@ -68,7 +66,6 @@ impl Slot {
 
     /// Returns whether the client is librdkafka and has neither produced nor consumed on this
     /// connection.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_librdkafka_admin(&self) -> bool {
         self.client_software == ClientSoftware::LibrdkafkaAdmin
@@ -82,7 +79,6 @@ impl Slot {
 
     /// Returns a copy of this handle that marks the request as answered. The copy cannot be used to
     /// respond, only to close the request's connection if the connection is idle.
-    #[doc(hidden)]
     pub fn into_answered(self) -> Self {
         let request_state = RequestState::Answered;
         Self {
@@ -91,14 +87,12 @@ impl Slot {
         }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn is_answered(&self) -> bool {
         self.request_state == RequestState::Answered
     }
 
     /// Returns the listener and permissions of the request's connection.
-    #[doc(hidden)]
     #[must_use]
     pub fn access(&self) -> ConnectionAccess {
         self.connection_access
@@ -106,7 +100,6 @@ impl Slot {
 
     /// Sets the listener and permissions for a request that did not arrive on a real connection, as
     /// in the simulator.
-    #[doc(hidden)]
     pub fn with_access(self, connection_access: ConnectionAccess) -> Self {
         Self {
             connection_access,
@@ -116,7 +109,6 @@ impl Slot {
 
     /// Returns whether this is a Produce request whose records were dropped for exceeding the size
     /// limit. Only the header of its record batch was kept.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_oversized_produce(&self) -> bool {
         self.request_state == RequestState::Discarded

@@ -114,7 +114,6 @@ impl KnownVoters {
 
 impl ConnectionSet {
     /// Updates the nodes that a controller listener treats as voters, from the log of `raft`.
-    #[doc(hidden)]
     pub fn track_voters(&mut self, raft: &Raft) {
         let voters = raft.voters().voters();
         let record = raft.voters_record();
@@ -144,7 +143,6 @@ impl ConnectionSet {
 
     /// Treats the nodes that `request` asks to add as voters, so that they can connect and catch
     /// up. The request must have been authorized, and may have arrived on any listener.
-    #[doc(hidden)]
     #[inline]
     pub fn note_requested_voters(&mut self, request: &ApiRequest) {
         match request {

@@ -44,7 +44,6 @@ impl ConnectionShares {
     /// An explicit `controllers_wanted` is served first, but leaves an eighth of the descriptors to
     /// clients that want them. Without it, controllers get what `clients_wanted` leaves. Unless
     /// that number is explicit, clients then also get the descriptors that remain.
-    #[doc(hidden)]
     #[must_use]
     pub fn configured(
         descriptors: usize,

@@ -21,7 +21,6 @@ const WRONG_PORT_MESSAGE: &str = "the request is HTTP, but this port speaks the 
     The status page, /metrics and /readyz are on admin.listener, whose default port is 9644";
 
 /// The documents that a listener serves, as pairs of a path and its JSON. Clones share them.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct HttpPages(Arc<Mutex<Vec<(&'static str, String)>>>);
 
@@ -53,7 +52,6 @@ impl HttpPages {
 
 impl ConnectionSet {
     /// Returns the handle through which another thread publishes documents on this listener.
-    #[doc(hidden)]
     #[must_use]
     pub fn http_pages(&self) -> HttpPages {
         self.http_pages.clone()

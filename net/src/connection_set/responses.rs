@@ -62,7 +62,6 @@ impl ConnectionSet {
 
     /// Responds to a peer's Fetch by inserting `records` into the pre-encoded response `template`.
     /// Returns `false` if the caller must use [`Self::respond`] instead.
-    #[doc(hidden)]
     #[inline]
     pub fn respond_from_template(
         &mut self,
@@ -82,7 +81,6 @@ impl ConnectionSet {
 
     /// Sends the same response to all `origins`, encoding it only once for those that use
     /// `version`.
-    #[doc(hidden)]
     pub fn respond_to_all(
         &mut self,
         origins: impl Iterator<Item = Origin>,

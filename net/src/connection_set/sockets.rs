@@ -19,7 +19,6 @@ const TRACKED_VOTER_RESPONSE_BYTES_MIN: usize = 8 * 1024;
 
 impl ConnectionSet {
     /// Returns the total bytes received and sent on the set's sockets.
-    #[doc(hidden)]
     #[must_use]
     pub fn received_and_sent_bytes(&self) -> (u64, u64) {
         (self.received_bytes, self.sent_bytes)

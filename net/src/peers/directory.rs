@@ -97,7 +97,6 @@ impl Directory {
     }
 
     /// Forgets all peers except those that `is_kept` selects.
-    #[doc(hidden)]
     pub fn retain_nodes(&mut self, is_kept: impl Fn(NodeId) -> bool) {
         self.peer_endpoints.retain(|id, _| is_kept(*id));
         self.peers_serving_no_clients.retain(|id| is_kept(*id));

@@ -17,20 +17,17 @@ pub(super) fn is_from_other_cluster(own: &Identity, response: &DescribeClusterRe
 
 impl Peers {
     /// Takes the addresses of voters that peers named since the last call.
-    #[doc(hidden)]
     pub fn take_voter_address_hints(&mut self) -> Vec<(NodeId, Endpoint)> {
         std::mem::take(&mut self.voter_address_hints)
     }
 
     /// Returns the cluster ID last reported by a peer. It is tracked only while this node has none.
-    #[doc(hidden)]
     #[must_use]
     pub fn peer_cluster_id(&self, peer: NodeId) -> Option<&str> {
         self.peer_cluster_ids.get(&peer).map(String::as_str)
     }
 
     /// Replaces this node's identity after it has adopted its quorum's cluster ID.
-    #[doc(hidden)]
     pub fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
         self.fetch_request_template = Default::default();

@@ -5,7 +5,6 @@ use quorate_raft::NodeId;
 
 impl Peers {
     /// Forgets all nodes except those that have a link, and those that `is_kept` selects.
-    #[doc(hidden)]
     pub fn retain_nodes(&mut self, is_kept: impl Fn(NodeId) -> bool) {
         let links = &self.link_index_by_peer;
         let is_kept = |id: NodeId| is_kept(id) || links.contains_key(&id);

@@ -16,7 +16,6 @@ use quorate_ring::Ring;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::net::SocketAddr;
 
-#[doc(hidden)]
 impl Peers {
     /// Forwards `request` to the leader, unless `deadline` passes first. The caller must enforce
     /// its own timeout, because a hung leader yields no result.

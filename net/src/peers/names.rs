@@ -84,7 +84,6 @@ fn is_host_not_found(error: &io::Error) -> bool {
 
 impl Peers {
     /// Returns whether the loop must call [`Self::refresh_dns`].
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_dns_refresh_due(&self, now: Instant) -> bool {
@@ -92,7 +91,6 @@ impl Peers {
     }
 
     /// Returns when the loop must wake up for a link that is waiting for a lookup.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -100,7 +98,6 @@ impl Peers {
     }
 
     /// Resolves the names of `voters` ahead of need, and connects the links whose lookup is slow.
-    #[doc(hidden)]
     #[cold]
     pub fn refresh_dns(&mut self, ring: &mut Ring, now: Instant, voters: &VoterSet) {
         self.now = now;

@@ -9,7 +9,6 @@ const CERTIFICATE_CHECK_INTERVAL_MS: u64 = 1_000;
 impl Peers {
     /// Periodically closes links whose peer certificate is revoked or no longer trusted, failing
     /// their requests.
-    #[doc(hidden)]
     #[inline]
     pub fn on_tick(&mut self, now: Instant) {
         if now >= self.next_certificate_check_at {

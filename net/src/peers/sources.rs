@@ -42,7 +42,6 @@ impl Link {
 
 impl Peers {
     /// Records the IP addresses from which accepted voters are connected.
-    #[doc(hidden)]
     pub fn learn_voter_sources(&mut self, reported: &[VoterSource]) {
         for source in reported.iter().take(REPORTED_SOURCES_MAX) {
             let process_start_id = source.start_id.cast_unsigned();

@@ -15,7 +15,6 @@ use quorate_wire::ApiKey;
 /// nothing is reported or remembered.
 pub(super) const SPEED_PROBE_PEER_ID: NodeId = NodeId::MIN;
 
-#[doc(hidden)]
 impl Peers {
     /// Sends a probe. Its outcome is returned by [`Self::take_forwarded_responses`] under `id`.
     pub fn send_speed_probe(&mut self, ring: &mut Ring, now: Instant, id: u64, out: OutgoingProbe) {

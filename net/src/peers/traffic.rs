@@ -16,16 +16,13 @@ pub struct Traffic {
     /// Responses received from peers, excluding handshakes.
     pub responses: Total,
     /// Bytes that the controller listeners received.
-    #[doc(hidden)]
     pub listener_received_bytes: Total,
     /// Bytes that the controller listeners sent.
-    #[doc(hidden)]
     pub listener_sent_bytes: Total,
 }
 
 impl super::Peers {
     /// Publishes the byte totals of connections accepted on controller listeners.
-    #[doc(hidden)]
     pub fn publish_listener_traffic(&self, (received, sent): (u64, u64)) {
         (self.traffic.listener_received_bytes.0).store(received, Ordering::Relaxed);
         (self.traffic.listener_sent_bytes.0).store(sent, Ordering::Relaxed);

@@ -68,7 +68,6 @@ macro_rules! api_keys {
 
             /// Returns the permission that this API requires by default. A particular request may
             /// need a different one, depending on its contents.
-            #[doc(hidden)]
             #[must_use]
             pub fn right(self) -> Option<Right> {
                 match self { $(Self::$api => $right,)* }

@@ -138,7 +138,6 @@ macro_rules! api_enums {
             }
 
             /// Like [`Self::decode`], but reuses this request's allocations.
-            #[doc(hidden)]
             pub fn decode_into(
                 &mut self,
                 api: ApiKey,
@@ -171,7 +170,6 @@ macro_rules! api_enums {
             }
 
             /// Creates a response for `api` with default field values.
-            #[doc(hidden)]
             #[must_use]
             pub fn empty(api: ApiKey) -> Self {
                 match api { $(ApiKey::$api => Self::$api($response::default()),)* }
@@ -192,7 +190,6 @@ macro_rules! api_enums {
             }
 
             /// Like [`Self::decode`], but reuses this response's allocations.
-            #[doc(hidden)]
             pub fn decode_into(
                 &mut self,
                 api: ApiKey,
@@ -256,7 +253,6 @@ const USER_ACL_CHANGE_ELEMENTS_MAX: usize = 100_000;
 /// The array element limit for responses that may list all users or ACL rules.
 const USER_ACL_LIST_ELEMENTS_MAX: usize = 1_000_000;
 
-#[doc(hidden)]
 impl ApiKey {
     /// Returns whether this API changes users or ACL rules.
     #[must_use]
@@ -421,7 +417,6 @@ fn supported_feature(name: &str, levels: RangeInclusive<i16>) -> SupportedFeatur
 
 impl ApiRequest {
     /// Moves the request out, leaving a placeholder.
-    #[doc(hidden)]
     #[must_use]
     pub fn take(&mut self) -> Self {
         std::mem::replace(self, Self::empty(ApiKey::Heartbeat))
@@ -430,14 +425,12 @@ impl ApiRequest {
 
 impl ApiResponse {
     /// Moves the response out, leaving a placeholder.
-    #[doc(hidden)]
     #[must_use]
     pub fn take(&mut self) -> Self {
         std::mem::replace(self, Self::empty(ApiKey::Heartbeat))
     }
 
     /// Returns the payload size of a Fetch, GetKey or FetchState response, or 0 for other APIs.
-    #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> usize {
         let fetch = match self {

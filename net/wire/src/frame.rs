@@ -18,7 +18,6 @@ const INPUT_BUFFER_BYTES_MIN: usize = 16 << 10;
 
 /// The size from which a frame gets its own allocation, so that its records can be kept without
 /// copying.
-#[doc(hidden)]
 pub const LARGE_FRAME_THRESHOLD_BYTES: usize = 64 << 10;
 
 /// An invalid frame length, after which the stream cannot be parsed.
@@ -106,14 +105,12 @@ impl LargeFrame {
 
 impl FrameReader {
     /// Raises the frame size limit to at least `frame_bytes_max`.
-    #[doc(hidden)]
     pub fn raise_frame_size_limit(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = self.frame_bytes_max.max(frame_bytes_max);
     }
 
     /// Gives frames of at least `bytes_min` their own allocation, even if they are below
     /// [`LARGE_FRAME_THRESHOLD_BYTES`].
-    #[doc(hidden)]
     pub fn lower_large_frame_threshold(&mut self, bytes_min: usize) {
         self.large_frame_bytes_min = self.large_frame_bytes_min.min(bytes_min);
     }
@@ -190,7 +187,6 @@ impl FrameReader {
     /// into it, then call [`Self::return_large_frame_buffer`].
     ///
     /// `may_reserve(received, length)` decides whether preallocation is allowed.
-    #[doc(hidden)]
     #[inline]
     pub fn take_large_frame_buffer(
         &mut self,
@@ -211,7 +207,6 @@ impl FrameReader {
     ///
     /// # Panics
     /// Panics if no buffer is lent out.
-    #[doc(hidden)]
     pub fn return_large_frame_buffer(&mut self, mut bytes: Vec<u8>) {
         let large = self
             .large_frame
@@ -280,7 +275,6 @@ impl FrameReader {
     }
 
     /// Like [`Self::buffered`], but counts a preallocated frame at its full size.
-    #[doc(hidden)]
     #[must_use]
     pub fn memory_usage_bytes(&self) -> usize {
         match &self.large_frame {
@@ -296,13 +290,11 @@ impl FrameReader {
     }
 
     /// Returns the bytes received so far of an oversized frame, without its length prefix.
-    #[doc(hidden)]
     pub fn oversized_frame_prefix(&self) -> &[u8] {
         self.input.get(LENGTH_SIZE..).unwrap_or_default()
     }
 
     /// Discards the next frame of `length` bytes, including bytes that have yet to arrive.
-    #[doc(hidden)]
     pub fn discard_frame(&mut self, length: usize) {
         let there = self.input.len().min(LENGTH_SIZE + length);
         self.input.advance(there);
@@ -310,7 +302,6 @@ impl FrameReader {
         self.detach_large_frame();
     }
 
-    #[doc(hidden)]
     pub fn is_discarding(&self) -> bool {
         self.bytes_to_discard > 0
     }

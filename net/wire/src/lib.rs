@@ -13,11 +13,9 @@ mod api_key;
 pub mod apis;
 mod codec;
 pub mod frame;
-#[doc(hidden)]
 pub mod hints;
 mod messages;
 pub mod right;
-#[doc(hidden)]
 pub mod template;
 
 #[cfg(test)]
@@ -40,5 +38,4 @@ pub use messages::common::{
 pub use messages::*;
 
 /// The API key of DescribeClientQuotas, which nodes serve although it has no [`ApiKey`] variant.
-#[doc(hidden)]
 pub const DESCRIBE_CLIENT_QUOTAS: i16 = 48;

@@ -54,11 +54,9 @@ pub mod offset_for_leader_epoch;
 pub mod produce;
 pub mod propose;
 pub mod remove_raft_voter;
-#[doc(hidden)]
 pub mod renewal;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
-#[doc(hidden)]
 pub mod speed_probe;
 pub mod sync_group;
 pub mod update_features;

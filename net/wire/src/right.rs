@@ -13,7 +13,6 @@ macro_rules! operations {
         }
 
         impl Operation {
-            #[doc(hidden)]
             pub const EACH: &[Self] = &[$(Self::$name,)*];
 
             /// Returns Kafka's name for the operation.
@@ -52,7 +51,6 @@ operations! {
 
 impl Operation {
     /// Looks up an operation by name, ignoring case and underscores.
-    #[doc(hidden)]
     #[must_use]
     pub fn from_name(word: &str) -> Option<Self> {
         let plain = |word: &str| word.replace('_', "").to_uppercase();
@@ -67,7 +65,6 @@ impl Operation {
     }
 
     /// Returns the operations whose permission implies this one.
-    #[doc(hidden)]
     #[must_use]
     pub fn implied_by(self) -> &'static [Self] {
         match self {

@@ -10,7 +10,6 @@
 //! previous file's manifest. So a file that is damaged, missing or foreign is noticed, and named.
 //! The newest manifest has all that the next run needs, which keeps the cost of a run constant.
 
-#![doc(hidden)]
 #![forbid(unsafe_code)]
 
 mod archive;

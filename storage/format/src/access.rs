@@ -27,7 +27,6 @@ const DELETE_EDIT_TAG: u8 = 2;
 
 /// The identifier of an access control table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum AccessControlTable {
     Users,
     Rules,
@@ -43,7 +42,6 @@ impl AccessControlTable {
 
 /// One edit of the access control tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum AccessControlEdit<'a> {
     Clear,
     /// Sets a key in a row, or deletes it if `value` is `None`.
@@ -101,7 +99,6 @@ impl<'a> AccessControlEdit<'a> {
 }
 
 /// Builds a control batch of encoded access control edits, with no offset assigned yet.
-#[doc(hidden)]
 #[must_use]
 pub fn build_access_edits_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
     let value = [&[0, 0], edits].concat();
@@ -109,7 +106,6 @@ pub fn build_access_edits_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
 }
 
 /// Returns the encoded edits if `batch` was built by [`build_access_edits_batch`].
-#[doc(hidden)]
 #[must_use]
 pub fn access_edits_in_batch(batch: &[u8]) -> Option<&[u8]> {
     first_control_record_value(batch, ACCESS_RECORD_TYPE)?.strip_prefix(&[0, 0])
@@ -117,7 +113,6 @@ pub fn access_edits_in_batch(batch: &[u8]) -> Option<&[u8]> {
 
 /// Redacts users and ACL rules by replacing their batches with no-op batches at the same offsets.
 /// If the input ends with an incomplete control batch, that batch is dropped.
-#[doc(hidden)]
 #[must_use]
 pub fn redact_access_batches(batches: Bytes) -> Bytes {
     let mut shown = Vec::new();

@@ -222,7 +222,6 @@ impl BatchHeader {
 
     /// Reads the header of a batch that fills `batch`, without checking any field. Returns `None`
     /// if there are fewer than 61 bytes.
-    #[doc(hidden)]
     #[inline(always)]
     #[must_use]
     pub fn read_unchecked(batch: &[u8]) -> Option<Self> {

@@ -36,7 +36,6 @@ impl<'a> NewRecord<'a> {
     }
 
     /// Returns the size of a batch that has only this record.
-    #[doc(hidden)]
     #[must_use]
     pub fn single_record_batch_bytes(&self) -> usize {
         let length = self.encoded_length(0, 0);
@@ -83,7 +82,6 @@ impl BatchBuilder {
     }
 
     /// Starts a batch like [`Self::produced`], with memory for a total size of `capacity` bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
         let mut bytes = Vec::with_capacity(capacity);
@@ -153,7 +151,6 @@ impl BatchBuilder {
     /// # Panics
     /// Panics unless `batch` is uncompressed and has passed
     /// [`check_produced`](crate::check_produced).
-    #[doc(hidden)]
     pub fn push_batch(&mut self, batch: &[u8]) {
         let header = BatchHeader::parse(batch).expect("a checked batch");
         let mut rest = &batch[BATCH_HEADER_BYTES..];
@@ -168,7 +165,6 @@ impl BatchBuilder {
     ///
     /// # Panics
     /// Panics like [`Self::push_batch`].
-    #[doc(hidden)]
     pub fn push_batch_with_header(&mut self, batch: &[u8], header: Header<'_>) {
         let parsed = BatchHeader::parse(batch).expect("a checked batch");
         let mut rest = &batch[BATCH_HEADER_BYTES..];
@@ -185,7 +181,6 @@ impl BatchBuilder {
     ///
     /// # Panics
     /// Panics like [`Self::push_batch`].
-    #[doc(hidden)]
     pub fn split(batch: &[u8]) -> impl Iterator<Item = Self> {
         let header = BatchHeader::parse(batch).expect("a checked batch");
         let mut rest = &batch[BATCH_HEADER_BYTES..];
@@ -253,7 +248,6 @@ impl BatchBuilder {
     }
 
     /// Builds like [`Self::build`], for a caller that changes the batch and computes the CRC then.
-    #[doc(hidden)]
     #[must_use]
     pub fn build_without_crc(self) -> Vec<u8> {
         assert!(self.count > 0, "a batch without records");

@@ -78,7 +78,6 @@ impl Decompressor {
 
     /// Validates like [`Self::check`], and also reports whether any record has a conditional-append
     /// header (`quorate.if.*`).
-    #[doc(hidden)]
     pub fn validate_and_summarize(
         &mut self,
         batch: &[u8],
@@ -103,7 +102,6 @@ impl Decompressor {
     }
 
     /// Returns a batch's uncompressed record bytes, decompressing at most `bytes_max`.
-    #[doc(hidden)]
     pub fn uncompressed_record_bytes<'a>(
         &'a mut self,
         header: &BatchHeader,
@@ -126,7 +124,6 @@ impl Decompressor {
     }
 
     /// Releases excess memory after a large batch.
-    #[doc(hidden)]
     pub fn shrink_buffers(&mut self) {
         self.records.clear();
         self.records.shrink_to(REUSED_BUFFER_BYTES_MAX);

@@ -23,7 +23,6 @@ const EXPIRY_START_SETTING: &str = "expiry.start.offset";
 
 /// The level of support for conditional appends, as chosen by the `conditions` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum ConditionSupport {
     Off,
     /// Only conditions that need no key index are supported.
@@ -39,7 +38,6 @@ const SUPPORT_LEVEL_NAMES: [(ConditionSupport, &str); 3] = [
 
 /// A log's settings for conditional appends, reads by key and expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ConditionSettings {
     pub support_level: ConditionSupport,
     /// The maximum number of live (not deleted) keys in the log.

@@ -28,7 +28,6 @@ const IF_PART_HEADER: &str = "quorate.if.part";
 pub(crate) const TYPO_CHECK_NAME_BYTES_MAX: usize = 32;
 
 /// Returns whether the leader examines a header with this name as a condition, valid or misspelt.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn is_condition_header(name: &[u8]) -> bool {
@@ -39,7 +38,6 @@ pub fn is_condition_header(name: &[u8]) -> bool {
 
 /// Returns whether a header name without the `quorate.if.` prefix looks like a misspelt condition.
 /// The match ignores case, punctuation, a leading `x` and one typo.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn is_misspelt_condition(name: &[u8]) -> bool {
@@ -135,7 +133,6 @@ impl<K> Condition<K> {
 
     /// Parses a record header as a condition. Returns `None` if its name lacks the `quorate.if.`
     /// prefix, and an error if the condition is malformed.
-    #[doc(hidden)]
     pub fn parse<'a>(
         name: &[u8],
         value: &'a [u8],
@@ -202,7 +199,6 @@ pub struct FailedCondition {
 }
 
 impl FailedCondition {
-    #[doc(hidden)]
     #[must_use]
     pub fn new(record: u32, name: &'static str, actual: Option<Offset>) -> Self {
         Self {

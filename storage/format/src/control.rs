@@ -23,7 +23,6 @@ const SNAPSHOT_HEADER_RECORD_TYPE: i16 = 3;
 const SNAPSHOT_FOOTER_RECORD_TYPE: i16 = 4;
 
 /// The type of a control record that only takes up an offset.
-#[doc(hidden)]
 pub const NO_OP_RECORD_TYPE: i16 = 10_060;
 
 /// The encoded tagged fields (an empty tag 10000) of a LeaderChange record that preserves consumer
@@ -88,7 +87,6 @@ pub fn leader_change_batch(
 }
 
 /// Builds a LeaderChange batch that preserves the stored consumer group membership.
-#[doc(hidden)]
 #[must_use]
 pub fn leader_change_batch_keeping_groups(
     base_offset: Offset,
@@ -120,7 +118,6 @@ fn leader_change_batch_with_tags(
 
 /// Returns whether `batch` is a LeaderChange that clears consumer group membership, as those of
 /// older releases do.
-#[doc(hidden)]
 pub fn clears_group_memberships(batch: &[u8]) -> bool {
     first_control_record_value(batch, LEADER_CHANGE_RECORD_TYPE).is_some_and(|mut value| {
         decode_value(LEADER_CHANGE_RECORD_TYPE, &mut value).is_none()
@@ -154,7 +151,6 @@ pub fn snapshot_footer_batch(timestamp: i64) -> Vec<u8> {
 
 /// Builds a no-op batch that advances the log by one offset, which allows a snapshot with a higher
 /// end offset. The batch has no offset assigned yet. `timestamp` is in milliseconds.
-#[doc(hidden)]
 #[must_use]
 pub fn no_op_batch(timestamp: i64) -> Vec<u8> {
     no_op_batch_at_offset((Offset(0), Epoch(0)), timestamp)

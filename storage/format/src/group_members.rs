@@ -22,7 +22,6 @@ const GROUP_MEMBERS_RECORD_TYPE: i16 = 10_001;
 ///
 /// # Panics
 /// Panics if the name exceeds 65,535 bytes or `members` reaches 4 GiB.
-#[doc(hidden)]
 #[must_use]
 pub fn group_members_batch(group: &str, members: &[u8], time_ms: i64) -> Vec<u8> {
     let mut value = vec![0, 0];
@@ -36,21 +35,18 @@ pub fn group_members_batch(group: &str, members: &[u8], time_ms: i64) -> Vec<u8>
 }
 
 /// Returns the group name and members if `batch` was built by [`group_members_batch`].
-#[doc(hidden)]
 pub fn decode_group_members_batch(batch: &[u8]) -> Option<(String, &[u8])> {
     decode_group_members(
         &mut first_control_record_value(batch, GROUP_MEMBERS_RECORD_TYPE)?.strip_prefix(&[0, 0])?,
     )
 }
 
-#[doc(hidden)]
 pub fn encode_group_members(out: &mut Vec<u8>, group: &str, members: &[u8]) {
     encode_string(out, group);
     out.put_u32(u32::try_from(members.len()).expect("the coordinator limits members"));
     out.put_slice(members);
 }
 
-#[doc(hidden)]
 pub fn decode_group_members<'a>(rest: &mut &'a [u8]) -> Option<(String, &'a [u8])> {
     let group = decode_string(rest)?;
     let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;

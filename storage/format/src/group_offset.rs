@@ -57,7 +57,6 @@ pub fn group_offset_in(batch: &[u8]) -> Option<(String, Option<CommittedOffset>)
     )
 }
 
-#[doc(hidden)]
 pub fn encode_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&CommittedOffset>) {
     encode_string(out, group);
     out.put_u8(offset.is_some().into());
@@ -69,7 +68,6 @@ pub fn encode_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&Commi
     }
 }
 
-#[doc(hidden)]
 pub fn decode_group_offset(rest: &mut &[u8]) -> Option<(String, Option<CommittedOffset>)> {
     let group = decode_string(rest)?;
     if rest.try_get_u8().ok()? == 0 {

@@ -41,7 +41,6 @@ mod varint;
 mod voter_holders;
 mod voters;
 
-#[doc(hidden)]
 pub use access::{
     AccessControlEdit, AccessControlTable, access_edits_in_batch, build_access_edits_batch,
     redact_access_batches,
@@ -52,25 +51,20 @@ pub use batch::{
 };
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
-#[doc(hidden)]
 pub use condition_settings::{ConditionSettings, ConditionSupport};
 pub use conditions::{Condition, FailedCondition, is_condition_header, is_misspelt_condition};
 pub use control::{
     ControlError, ControlRecord, LeaderChange, decode_control_record, leader_change_batch,
     leader_change_batch_keeping_groups, no_op_batch, snapshot_footer_batch, snapshot_header_batch,
 };
-#[doc(hidden)]
 pub use control::{NO_OP_RECORD_TYPE, clears_group_memberships};
 pub use crc::crc32c;
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
 pub use group_members::group_members_batch;
-#[doc(hidden)]
 pub use group_members::{decode_group_members, decode_group_members_batch, encode_group_members};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
-#[doc(hidden)]
 pub use group_offset::{decode_group_offset, encode_group_offset};
 pub use kraft::for_kraft;
-#[doc(hidden)]
 pub use log_identity::LogFormat;
 pub use log_identity::{
     LogIdentity, decode_log_identity, decode_names_voters, encode_log_identity,
@@ -80,9 +74,7 @@ pub use machine::{
     STATE_MACHINE_NAME_SETTING, StateImageMetadata, StateMachineBatch, StateMachineRecord,
     describe_state_machine_batch, is_state_hash_check_batch, state_hash_check_batch,
 };
-#[doc(hidden)]
 pub use mark::{BLOCK_BYTES, BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT};
-#[doc(hidden)]
 pub use mark::{
     ChunkIntegrity, RunningChecksums, WRITE_GROUP_BLOCKS_MAX, is_recovery_mark,
     log_identity_in_mark,
@@ -101,21 +93,16 @@ pub use quorum_state_file::{
     encode_quorum_state_v0, encode_quorum_state_v1,
 };
 pub use record::{Record, Records, records};
-#[doc(hidden)]
 pub use record_check::CheckedRecords;
-#[doc(hidden)]
 pub use refusal::RefusedBatchRecord;
-#[doc(hidden)]
 pub use retained::{
     BatchRecordFilter, KeyedRecord, compress_batch, copy_matching_records, copy_without_values,
     keyed_records,
 };
-#[doc(hidden)]
 pub use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotLogRange, encode_snapshot_footer,
     encode_snapshot_header, offset_and_epoch_checksum,
 };
-#[doc(hidden)]
 pub use stored_states::{
     ACCESS_TABLES_SECTION_TAG, CONDITIONS_SECTION_TAG, join_derived_state_sections,
     split_derived_state_sections,

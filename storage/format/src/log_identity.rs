@@ -33,7 +33,6 @@ struct Json {
 
 /// The decoded content of the `quorate-log` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct LogFormat {
     pub identity: LogIdentity,
     pub version: u8,
@@ -78,7 +77,6 @@ pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
 }
 
 impl LogFormat {
-    #[doc(hidden)]
     pub fn encode(self) -> Vec<u8> {
         let number = log_version_number(self.version);
         let json = Json {
@@ -91,7 +89,6 @@ impl LogFormat {
         (text + "\n").into_bytes()
     }
 
-    #[doc(hidden)]
     pub fn decode(bytes: &[u8]) -> Result<Self, FileFormatError> {
         let json: Json =
             serde_json::from_slice(bytes).map_err(|e| malformed_file_error(e.to_string()))?;

@@ -35,7 +35,6 @@ fn control_record_payload(batch: &[u8], kind: i16) -> Option<&[u8]> {
 
 /// The state machine that a log belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct StateMachineRecord {
     /// The state machine's name, at most 255 bytes long.
     pub name: String,
@@ -97,24 +96,20 @@ impl StateMachineRecord {
 }
 
 /// The key of the setting that holds the state machine's name. Plain logs lack this setting.
-#[doc(hidden)]
 pub const STATE_MACHINE_NAME_SETTING: &str = "state.name";
 
 /// Builds the control batch that tells each replica to save and hash its state.
-#[doc(hidden)]
 pub fn state_hash_check_batch(time_ms: i64) -> Vec<u8> {
     build_control_batch(time_ms, STATE_CHECK_RECORD_TYPE, &[])
 }
 
 /// Returns whether `batch` was built by [`state_hash_check_batch`].
-#[doc(hidden)]
 pub fn is_state_hash_check_batch(batch: &[u8]) -> bool {
     control_record_payload(batch, STATE_CHECK_RECORD_TYPE).is_some()
 }
 
 /// Metadata of the state machine image stored at the start of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct StateImageMetadata {
     /// The offset up to which records have been applied (exclusive).
     pub applied_end_offset: Offset,
@@ -124,7 +119,6 @@ pub struct StateImageMetadata {
 
 /// A snapshot batch that is meant for the state machine and hidden from consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum StateMachineBatch<'a> {
     Piece(&'a [u8]),
     /// Marks a restore from backup, after which the log continues at the given offset.
@@ -156,7 +150,6 @@ impl<'a> StateMachineBatch<'a> {
 }
 
 /// Formats a state machine control batch for a log dump. Returns `None` for other batches.
-#[doc(hidden)]
 pub fn describe_state_machine_batch(batch: &[u8]) -> Option<String> {
     if let Some(StateMachineRecord {
         name,

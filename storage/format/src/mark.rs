@@ -89,7 +89,6 @@ const CHUNK_CHECKSUM_BYTES: usize = 8;
 const SECTOR_BYTES: usize = 512;
 
 /// The maximum number of blocks in a write group: the largest batch plus two partial blocks.
-#[doc(hidden)]
 pub const WRITE_GROUP_BLOCKS_MAX: usize = BATCH_BYTES_LIMIT / BLOCK_BYTES + 2;
 const _: () = assert!(
     CHECKSUMS_FIELD_POSITION
@@ -158,7 +157,6 @@ struct ChunkChecksum {
 /// Checksums of the write group being filled. They are computed as each block fills, so little work
 /// remains at submission.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct RunningChecksums {
     /// The checksum and non-zero sector bitmap of each full block.
     block_checksums: Vec<(ChunkChecksum, u8)>,
@@ -167,7 +165,6 @@ pub struct RunningChecksums {
 /// The result of comparing a chunk (one or more blocks) on disk with the checksum recorded when it
 /// was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum ChunkIntegrity {
     /// The chunk matches what was submitted.
     Landed,
@@ -220,7 +217,6 @@ impl Mark {
     ///
     /// # Panics
     /// See [`Self::encode`] and [`GroupSums::of`].
-    #[doc(hidden)]
     pub fn encode_with_data_checksums(
         &self,
         identity: LogIdentity,
@@ -323,7 +319,6 @@ impl Mark {
 
 /// Returns whether `block` is an encoded [`Mark`] (per-write recovery metadata) of any log. Checks
 /// the magic bytes, version and checksum.
-#[doc(hidden)]
 pub fn is_recovery_mark(block: &[u8]) -> bool {
     block.len() == MARK_BYTES
         && block[..8] == MAGIC
@@ -332,7 +327,6 @@ pub fn is_recovery_mark(block: &[u8]) -> bool {
 }
 
 /// Returns the ID of the log that wrote `block`, if the block is a valid encoded [`Mark`].
-#[doc(hidden)]
 #[must_use]
 pub fn log_identity_in_mark(block: &[u8]) -> Option<LogIdentity> {
     is_recovery_mark(block).then(|| LogIdentity(read_byte_array(block, 16)))
@@ -340,7 +334,6 @@ pub fn log_identity_in_mark(block: &[u8]) -> Option<LogIdentity> {
 
 impl RunningChecksums {
     /// Creates an empty set of checksums, allocating all memory up front.
-    #[doc(hidden)]
     pub fn new() -> Self {
         Self {
             block_checksums: Vec::with_capacity(PER_BLOCK_CHECKSUMS_MAX),
@@ -348,14 +341,12 @@ impl RunningChecksums {
     }
 
     /// Resets the checksums for the next write group.
-    #[doc(hidden)]
     pub fn clear(&mut self) {
         self.block_checksums.clear();
     }
 
     /// Checksums the blocks of `data` that have filled since the last call. `data` may only grow
     /// between calls. See [`GroupSums::of`] for the arguments.
-    #[doc(hidden)]
     #[inline]
     pub fn add_filled_blocks(&mut self, data: &[u8], prefix: usize) {
         let full_blocks = (data.len() / BLOCK_BYTES).min(PER_BLOCK_CHECKSUMS_MAX);
@@ -413,13 +404,11 @@ impl GroupSums {
     }
 
     /// Returns the number of checksummed chunks.
-    #[doc(hidden)]
     pub fn chunk_count(&self) -> usize {
         self.chunks.len()
     }
 
     /// Returns the byte range of chunk `index`, relative to the write group's first block.
-    #[doc(hidden)]
     pub fn chunk_range(&self, index: usize) -> std::ops::Range<usize> {
         let first = index * self.blocks_per_chunk;
         let end = (first + self.blocks_per_chunk).min(self.nonzero_sector_bitmaps.len());
@@ -428,7 +417,6 @@ impl GroupSums {
 
     /// Returns whether the checksums use format version 0, which covers whole blocks instead of
     /// only the newly written bytes.
-    #[doc(hidden)]
     pub fn covers_whole_blocks(&self) -> bool {
         self.is_version_0
     }
@@ -439,7 +427,6 @@ impl GroupSums {
     /// Unwritten space reads as zeros, so a sector that the write missed is zero where data is
     /// expected. A write that stopped inside a sector shows as extra trailing zeros. Disks write
     /// sectors atomically, but a copied file can look like that.
-    #[doc(hidden)]
     pub fn check_chunk_integrity(
         &self,
         index: usize,

@@ -49,7 +49,6 @@ pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
 
 /// Validates like [`check_produced`], and also returns whether any record has a conditional-append
 /// header (`quorate.if.*`). The flag is always false for a compressed batch.
-#[doc(hidden)]
 #[inline(always)]
 pub fn validate_and_detect_conditions(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     if bytes.len() > BATCH_BYTES_MAX {
@@ -79,7 +78,6 @@ pub fn validate_and_detect_conditions(bytes: &[u8]) -> Result<(BatchInfo, bool),
 }
 
 /// Returns a copy of `batch` with the given producer ID, epoch and base sequence.
-#[doc(hidden)]
 #[must_use]
 pub fn copy_with_producer_fields(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
     let mut copy = batch.to_vec();
@@ -93,7 +91,6 @@ pub fn copy_with_producer_fields(batch: &[u8], id: i64, epoch: i16, sequence: i3
 /// can be stored below it. A leader that remembers every producer from there on knows whether the
 /// batch is a duplicate. The floor travels in two header fields that the checksum does not cover
 /// and the leader overwrites, so it never reaches the log.
-#[doc(hidden)]
 pub fn set_dedup_floor_offset(batch: &mut [u8], floor: Option<Offset>) {
     match floor {
         Some(floor) => stamp(batch, floor, DEDUP_FLOOR_SENTINEL_EPOCH),
@@ -102,7 +99,6 @@ pub fn set_dedup_floor_offset(batch: &mut [u8], floor: Option<Offset>) {
 }
 
 /// Returns the floor that [`set_dedup_floor_offset`] has given a produced batch.
-#[doc(hidden)]
 #[must_use]
 pub fn dedup_floor_offset(header: &BatchHeader) -> Option<Offset> {
     (header.epoch == DEDUP_FLOOR_SENTINEL_EPOCH).then_some(header.base_offset)
@@ -120,7 +116,6 @@ fn set_producer_fields(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
 ///
 /// The session is stored as the producer ID, with producer epoch -1. Ordinary producers are not
 /// allowed to send that combination.
-#[doc(hidden)]
 pub fn mark_batch_as_proposal(batch: &mut [u8], session: i64, sequence: i32) {
     set_producer_fields(batch, session, -1, sequence);
 }
@@ -129,7 +124,6 @@ pub fn mark_batch_as_proposal(batch: &mut [u8], session: i64, sequence: i32) {
 ///
 /// # Errors
 /// Fails if it is malformed, compressed or not marked as a proposal.
-#[doc(hidden)]
 pub fn validate_proposed_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse_whole(bytes)?;
     check_header_fields(&BatchHeader {

@@ -72,7 +72,6 @@ pub fn encode_quorum_state_v1(election: &ElectionState) -> Vec<u8> {
 }
 
 /// Adds a checksum field to an encoded `quorum-state` file.
-#[doc(hidden)]
 #[must_use]
 pub fn add_quorum_state_checksum(mut content: Vec<u8>) -> Vec<u8> {
     assert_eq!(content.pop(), Some(b'}'));

@@ -9,7 +9,6 @@ use std::io::{BufRead, ErrorKind};
 
 /// A summary of a batch's validated records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct CheckedRecords {
     /// The uncompressed size of the records.
     pub uncompressed_bytes: u64,

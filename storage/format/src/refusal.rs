@@ -19,7 +19,6 @@ const REFUSAL_RECORD_TYPE: i16 = 10_003;
 
 /// A logged rejection of a batch, which lets a later leader reject a retry in the same way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct RefusedBatchRecord {
     pub producer_id: i64,
     pub producer_epoch: i16,

@@ -14,7 +14,6 @@ use std::borrow::Cow;
 
 /// A lightweight view of a record, used for compaction and filtering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct KeyedRecord<'a> {
     pub offset: Offset,
     pub key: Option<&'a [u8]>,
@@ -34,7 +33,6 @@ impl<'a> KeyedRecord<'a> {
     ///
     /// # Errors
     /// Returns the reason why the record cannot have that TTL.
-    #[doc(hidden)]
     #[inline]
     pub fn ttl_ms(&self) -> Result<Option<u32>, &'static str> {
         crate::ttl::find_ttl(self.key, self.headers())
@@ -64,7 +62,6 @@ struct ParsedRecord<'a> {
 
 /// A record filter for batches, with reusable buffers.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct BatchRecordFilter {
     decompressor: Decompressor,
     retained_records: Vec<u8>,
@@ -75,7 +72,6 @@ impl BatchRecordFilter {
     ///
     /// # Errors
     /// Fails if a record is malformed.
-    #[doc(hidden)]
     pub fn for_each_record(
         &mut self,
         header: &BatchHeader,
@@ -97,7 +93,6 @@ impl BatchRecordFilter {
     ///
     /// # Errors
     /// Fails if a record is malformed.
-    #[doc(hidden)]
     pub fn retain<'b>(
         &mut self,
         header: &BatchHeader,
@@ -138,7 +133,6 @@ impl BatchRecordFilter {
 ///
 /// The copy is uncompressed. The original batch is appended instead if the copy would not be
 /// smaller, or if a record is malformed.
-#[doc(hidden)]
 pub fn copy_matching_records(
     header: &BatchHeader,
     batch: &[u8],
@@ -173,7 +167,6 @@ pub fn copy_matching_records(
 
 /// Returns a copy of an uncompressed batch with empty values and no headers. Tombstones remain
 /// tombstones. Returns `None` if `batch` is anything else.
-#[doc(hidden)]
 #[must_use]
 pub fn copy_without_values(batch: &[u8]) -> Option<Vec<u8>> {
     let header = BatchHeader::parse(batch).ok()?;
@@ -198,7 +191,6 @@ pub fn copy_without_values(batch: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Walks over `plain`, the decompressed records of a batch. It allocates nothing.
-#[doc(hidden)]
 pub fn keyed_records<'a>(
     header: &BatchHeader,
     mut plain: &'a [u8],
@@ -312,7 +304,6 @@ fn rebase_offset_deltas(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
 
 /// Compresses the records of a valid, uncompressed batch. Returns `None` if that saves no space, or
 /// the codec fails.
-#[doc(hidden)]
 #[must_use]
 pub fn compress_batch(batch: &[u8], codec: Codec) -> Option<Vec<u8>> {
     let count = BatchHeader::parse(batch).ok()?.count;

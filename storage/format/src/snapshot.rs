@@ -74,7 +74,6 @@ const DOWNGRADE_GUARD_PREFIX: [u8; 3] = [255; 3];
 
 /// The metadata in a snapshot's first batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SnapshotHeader {
     /// Timestamp of the last record that the snapshot covers, in ms.
     pub last_timestamp: i64,
@@ -99,7 +98,6 @@ pub struct SnapshotHeader {
 
 /// The log range that a snapshot covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SnapshotLogRange {
     pub snapshot_id: OffsetAndEpoch,
     /// The first offset that consumers can ask for.
@@ -108,7 +106,6 @@ pub struct SnapshotLogRange {
 
 /// The indexes and checksums in a snapshot's last batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SnapshotFooter {
     /// A sparse index from batch offset to file position, in ascending order.
     pub offset_index: Vec<(Offset, u64)>,
@@ -123,7 +120,6 @@ pub struct SnapshotFooter {
 
 /// Returns a checksum of a batch's base offset and epoch. The batch CRC covers neither field, and a
 /// snapshot has offset gaps, so they cannot be verified against the previous batch.
-#[doc(hidden)]
 pub fn offset_and_epoch_checksum(base: Offset, epoch: Epoch) -> u32 {
     let mut place = [0; 12];
     place[..8].copy_from_slice(&base.0.to_be_bytes());
@@ -179,7 +175,6 @@ fn push_control_record(builder: &mut BatchBuilder, timestamp: i64, kind: i16, va
 }
 
 /// Encodes a snapshot's header batch, at offset 0.
-#[doc(hidden)]
 pub fn encode_snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     let mut tags = Vec::new();
     let mut count = 0;
@@ -285,7 +280,6 @@ pub fn encode_snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> 
 }
 
 /// Encodes a snapshot's footer batch, at offset `base`.
-#[doc(hidden)]
 pub fn encode_snapshot_footer(
     footer: &SnapshotFooter,
     base: Offset,
@@ -329,7 +323,6 @@ fn visit_tagged_fields(
 
 impl SnapshotHeader {
     /// Decodes a snapshot header. Returns `None` for any other batch.
-    #[doc(hidden)]
     pub fn decode(batch: &[u8]) -> Option<Self> {
         let value = first_control_record_value(batch, SNAPSHOT_HEADER_RECORD_TYPE)?;
         let mut header = Self {
@@ -412,7 +405,6 @@ fn decode_log_range(mut field: &[u8]) -> Option<SnapshotLogRange> {
 impl SnapshotFooter {
     /// Decodes a snapshot footer, whose index is empty in Kafka's files. Returns `None` for any
     /// other batch.
-    #[doc(hidden)]
     pub fn decode(batch: &[u8]) -> Option<Self> {
         let value = first_control_record_value(batch, SNAPSHOT_FOOTER_RECORD_TYPE)?;
         let mut footer = Self::default();
@@ -432,7 +424,6 @@ impl SnapshotFooter {
     }
 
     /// Returns the footer's size from the last five bytes of a snapshot, if they encode one.
-    #[doc(hidden)]
     pub fn size_from_trailing_bytes(last_bytes: [u8; 5]) -> Option<u64> {
         let [a, b, c, d, headers] = last_bytes;
         let size = u32::from_be_bytes([a, b, c, d]);

@@ -17,17 +17,14 @@ const VERSION: i16 = 1;
 
 /// The tag byte that precedes the conditional-append settings in the serialized form of the state
 /// derived from the log.
-#[doc(hidden)]
 pub const CONDITIONS_SECTION_TAG: u8 = 255;
 
 /// The tag byte that precedes the users and ACL rules in the serialized form of the state derived
 /// from the log.
-#[doc(hidden)]
 pub const ACCESS_TABLES_SECTION_TAG: u8 = 253;
 
 /// Wraps the serialized state derived from the log in a checksummed envelope. `first` is the part
 /// that release 0.2.0 understands, and `second` holds later additions.
-#[doc(hidden)]
 pub fn join_derived_state_sections(first: &[u8], second: &[u8]) -> Vec<u8> {
     let mut content = vec![0; 4];
     content.put_i16(VERSION);
@@ -41,7 +38,6 @@ pub fn join_derived_state_sections(first: &[u8], second: &[u8]) -> Vec<u8> {
 
 /// Splits the output of [`join_derived_state_sections`] into its two parts. If `content` is not a
 /// valid envelope, returns all of it as the first part, which carries its own checksum.
-#[doc(hidden)]
 pub fn split_derived_state_sections(content: &[u8]) -> (&[u8], Option<&[u8]>) {
     let split = || {
         let mut rest = content;

@@ -6,24 +6,20 @@ use crate::conditions::parse_decimal;
 use std::ops::RangeInclusive;
 
 /// The name of the record header that gives a key a TTL.
-#[doc(hidden)]
 pub const TTL_HEADER: &str = "quorate.ttl.ms";
 
 /// The valid TTLs, from 100 ms to 30 days.
-#[doc(hidden)]
 pub const TTL_RANGE_MS: RangeInclusive<u32> = 100..=30 * 86_400_000;
 
 /// The longest key that can have a TTL.
 const EXPIRING_KEY_BYTES_MAX: usize = 32 << 10;
 
 /// The reason why a TTL or a renewal is refused before the switch.
-#[doc(hidden)]
 pub const EXPIRY_OFF_MESSAGE: &str = "expiry is switched off, so keys cannot have a TTL. Upgrade \
     all nodes to release 0.8.0 or later, and run: quorate quorum policy --set expiry=on";
 
 /// Returns whether a header name is [`TTL_HEADER`] or looks like a misspelling of it. The match
 /// ignores case, punctuation and the unit.
-#[doc(hidden)]
 #[must_use]
 pub fn resembles_ttl_header(name: &[u8]) -> bool {
     let letters = name.iter().filter(|byte| byte.is_ascii_alphabetic());
@@ -37,7 +33,6 @@ pub fn resembles_ttl_header(name: &[u8]) -> bool {
 ///
 /// # Errors
 /// Returns the reason why the value is not a valid TTL.
-#[doc(hidden)]
 pub fn parse_ttl(value: &[u8]) -> Result<u32, &'static str> {
     if value.is_empty() || !value.iter().all(u8::is_ascii_digit) {
         return Err("quorate.ttl.ms needs milliseconds in decimal text, such as 10000");

@@ -69,7 +69,6 @@ pub struct LoggedVoters {
 impl LoggedVoters {
     /// Creates a record with a cleanup policy but no voters, for snapshots of a restored quorum
     /// with static voters.
-    #[doc(hidden)]
     pub fn with_only_cleanup_policy(policy: CleanupPolicy) -> Self {
         Self {
             policy: Some(policy),
@@ -78,7 +77,6 @@ impl LoggedVoters {
     }
 
     /// Returns whether the record has a cleanup policy but no voters.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_only_cleanup_policy(&self) -> bool {
         self.voters.is_empty() && self.policy.is_some()

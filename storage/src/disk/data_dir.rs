@@ -58,7 +58,6 @@ impl FsKind {
     ///
     /// # Errors
     /// Returns any I/O error.
-    #[doc(hidden)]
     pub fn detect_for_dir(dir: &Path) -> io::Result<Self> {
         let stat = retry_on_intr(|| rustix::fs::statfs(dir))?;
         // The number has 32 bits; the kernel's type for it is wider and signed.
@@ -67,7 +66,6 @@ impl FsKind {
 
     /// Returns whether a write lease proves that nobody else uses a file. A lease on overlayfs
     /// misses users of the underlying file, and one on a shared file system can miss other hosts.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_reliable_file_leases(self) -> bool {
         matches!(

@@ -10,7 +10,6 @@ use std::path::Path;
 ///
 /// # Errors
 /// Returns any I/O error. The old file is untouched if `write` fails.
-#[doc(hidden)]
 pub fn replace_file<D: Disk>(
     disk: &D,
     path: &Path,
@@ -28,7 +27,6 @@ pub fn replace_file<D: Disk>(
 ///
 /// # Errors
 /// Returns any I/O error.
-#[doc(hidden)]
 pub fn write_and_fsync<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Result<()> {
     let write = || {
         let file = disk.open(path, OpenMode::Create)?;

@@ -15,7 +15,6 @@ const COPY_ON_WRITE_BYTES_PER_EDIT: u64 = 4096;
 const ENTRY_MEMORY_BYTES: u64 = 64;
 
 /// The keys of one row, with their values.
-#[doc(hidden)]
 pub type AccessRow = BTreeMap<Arc<[u8]>, Arc<[u8]>>;
 
 /// A persistent hash map from row name to row. Only administrators choose the names, so the hasher
@@ -28,7 +27,6 @@ type Rows = imbl::GenericHashMap<
 >;
 
 /// The tables of users and ACL rules.
-#[doc(hidden)]
 #[derive(Clone, Default)]
 pub struct AccessTables {
     rows: [Rows; AccessControlTable::ALL.len()],

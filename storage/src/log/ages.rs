@@ -29,7 +29,6 @@ const FILE_BYTES_MAX: usize = 64 * 1024;
 const SAMPLES_PER_RETENTION_PERIOD: u64 = 64;
 
 /// Samples of an increasing offset over the node's cumulative uptime, in milliseconds.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetTimeline {
     samples: Vec<(Offset, u64)>,
@@ -75,7 +74,6 @@ impl OffsetTimeline {
 
 /// Tracks how long ago offsets were committed and compacted, measured in node uptime instead of
 /// wall-clock time.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecordAges {

@@ -29,7 +29,6 @@ pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 impl LogConfig {
     /// The largest `segment_bytes` that has an effect.
-    #[doc(hidden)]
     pub const SEGMENT_BYTES_MAX: u64 = SEGMENT_BYTES_MAX;
 
     /// Returns the file size of an active segment, including the blocks reserved for recovery

@@ -36,17 +36,13 @@ pub struct DerivedState {
     pub data_end: Offset,
     /// The settings for conditional appends, or `None` if they were never set. Setting them
     /// requires log format version 2.
-    #[doc(hidden)]
     pub condition_settings: Option<ConditionSettings>,
-    #[doc(hidden)]
     pub refused_batches: LatestRefusedBatches,
     /// The state machine that the log belongs to, if any. When this is set, `condition_settings` is
     /// set too.
-    #[doc(hidden)]
     pub state_machine: Option<StateMachineRecord>,
     /// Users and ACL rules. Edits are copy-on-write, so a caller that has cloned the `Arc` can
     /// detect changes by comparing pointers.
-    #[doc(hidden)]
     pub access_tables: Option<Arc<AccessTables>>,
 }
 
@@ -77,7 +73,6 @@ impl DerivedState {
     }
 
     /// Returns the log version that this state requires, ignoring any requirement from voter sets.
-    #[doc(hidden)]
     #[must_use]
     pub fn required_log_version(&self) -> u8 {
         let version = self

@@ -160,7 +160,6 @@ impl GroupExecutor {
     }
 
     /// Changes the flush method for the groups that start later.
-    #[doc(hidden)]
     pub fn set_flush_method(&mut self, ring: &mut Ring, method: FlushMethod) {
         ring.use_disk_threads(method.needs_disk_threads());
         self.flush_method = method;

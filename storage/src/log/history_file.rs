@@ -117,7 +117,6 @@ fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
 ///
 /// # Errors
 /// Fails if a file is unreadable or corrupt.
-#[doc(hidden)]
 pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
     let is_marked =
         |name| read_state_file(disk, dir, name, "1", |_| Ok(())).map(|file| file.is_some());
@@ -151,14 +150,12 @@ fn create_or_remove_marker_file<D: Disk>(
 }
 
 /// Returns the header of the batch at offset 0, if it exists and is readable.
-#[doc(hidden)]
 pub fn read_first_batch_header<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<BatchHeader> {
     let plan = index.plan(Offset(0), 1, index.flushed_end())?;
     BatchHeader::parse(&plan.run(disk).ok()?).ok()
 }
 
 /// Returns the offset and the checksum of the first readable batch of each of the newest `epochs`.
-#[doc(hidden)]
 pub fn read_epoch_checksums<D: Disk>(
     disk: &D,
     index: &SegmentIndex,
@@ -179,7 +176,6 @@ pub fn read_epoch_checksums<D: Disk>(
 ///
 /// # Errors
 /// Returns any I/O error. Each file then has either its old or its new content.
-#[doc(hidden)]
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
     if write.needs_fsync {
         create_or_remove_marker_file(
@@ -228,7 +224,6 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
 ///
 /// # Errors
 /// Returns any I/O error.
-#[doc(hidden)]
 pub fn reset_history_id(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
     reset_history_id_on_disk(&FileDisk, dir, origin, last_epoch, RestoreGapState::Settled)
 }

@@ -186,7 +186,6 @@ impl<D: Disk> Job<D> {
     }
 
     /// Returns the number of bytes that the job zero-fills.
-    #[doc(hidden)]
     #[must_use]
     pub fn zero_fill_bytes(&self) -> u64 {
         match &self.kind {

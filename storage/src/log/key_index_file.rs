@@ -33,7 +33,6 @@ use quorate_raft::{Epoch, HistoryId, Offset};
 use std::io;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
 pub const KEY_INDEX_FILE_NAME: &str = "quorate-keys.tmp";
 const MAGIC: u32 = u32::from_be_bytes(*b"QKEY");
 const VERSION: u32 = 1;
@@ -41,7 +40,6 @@ const HEADER_BYTES: usize = 92;
 const CHUNK_HEADER_BYTES: usize = 8;
 
 /// The reason why a saved key index cannot be written or used.
-#[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 pub enum KeyIndexFileError {
     #[error(transparent)]
@@ -59,7 +57,6 @@ pub enum KeyIndexFileError {
 }
 
 /// The log and the records that a saved key index describes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyIndexScope {
     pub history_id: HistoryId,
@@ -73,7 +70,6 @@ pub struct KeyIndexScope {
 }
 
 /// The header of a complete key index file.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyIndexFile {
     pub scope: KeyIndexScope,
@@ -92,7 +88,6 @@ struct LogFingerprint {
 }
 
 /// The reads of the batches that identify a log up to the end offset of a [`KeyIndexScope`].
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct FingerprintReads {
     /// Reads the batch before the end offset.
@@ -260,7 +255,6 @@ impl KeyIndexFile {
 }
 
 /// Writes a new key index file beside the current one, which stays valid until the end.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct KeyIndexFileWriter {
     dir: PathBuf,

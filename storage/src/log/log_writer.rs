@@ -460,7 +460,6 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Returns `true` only if [`Self::poll`] is certain to return `None`.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_idle(&self) -> bool {
         let maintenance = &self.maintenance;

@@ -91,7 +91,6 @@ impl StateCheckpoint {
 
 /// In-memory checkpoints of the state derived from a log, which let a snapshot be built without
 /// rereading most batches. Clones share the checkpoints.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct DerivedStateCheckpoints {
     /// The first offset that the checkpoints cover.

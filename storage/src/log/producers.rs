@@ -305,7 +305,6 @@ struct LruSlot {
 }
 
 /// The bounded table of idempotent producer states.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Producers {
     limits: ProducerLimits,

@@ -57,7 +57,6 @@ pub struct ReadPlan {
 }
 
 /// The origin of a read, which determines how it shares the disk with commits.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadRequester {
     /// The node itself, which is waiting for the records.
@@ -94,13 +93,11 @@ impl ReadPlan {
         self.requester == ReadRequester::Consumer && self.max_bytes >= LARGE_READ_BYTES
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_requester(self, requester: ReadRequester) -> Self {
         Self { requester, ..self }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn requester(&self) -> ReadRequester {
         self.requester

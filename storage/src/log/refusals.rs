@@ -11,7 +11,6 @@ use std::sync::Arc;
 const TRACKED_PRODUCERS_MAX: usize = 16_384;
 
 /// The latest refused batch of each idempotent producer. Clones are copy-on-write.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LatestRefusedBatches {
     by_offset: Arc<BTreeMap<Offset, RefusedBatchRecord>>,

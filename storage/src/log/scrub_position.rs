@@ -15,7 +15,6 @@ pub(crate) const SCRUB_POSITION_FILE_NAME: &str = "quorate-scrub.tmp";
 const FILE_BYTES: usize = 28;
 
 /// The places at which the checks of the log and of its snapshot continue.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubPosition {
     pub log_offset: Offset,

@@ -106,7 +106,6 @@ impl SegmentIndex {
     }
 
     /// Takes the record ages that were loaded at startup.
-    #[doc(hidden)]
     pub fn take_record_ages(&mut self) -> RecordAges {
         std::mem::take(&mut self.record_ages)
     }
@@ -355,7 +354,6 @@ impl SegmentIndex {
 
     /// Plans a repair of a segment that is only partly committed, covering its records below
     /// `committed`. Returns `None` if `offset` is uncommitted or its segment is fully committed.
-    #[doc(hidden)]
     #[must_use]
     pub fn plan_in_place_repair(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
         let whole = self.repair(offset, Offset(i64::MAX))?;

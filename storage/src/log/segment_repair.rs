@@ -67,7 +67,6 @@ impl SegmentRepair {
     }
 
     /// Returns the directory of the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.read_plan.dir

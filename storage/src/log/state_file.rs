@@ -325,7 +325,6 @@ fn update_log_format_file<D: Disk>(
 ///
 /// # Errors
 /// Fails if `quorate-log` is unreadable or corrupt.
-#[doc(hidden)]
 pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileError> {
     let format = read_identity_file(disk, dir, LogFormat::decode)?;
     Ok(format.map_or(0, |format| format.version))
@@ -338,7 +337,6 @@ pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileEr
 ///
 /// # Errors
 /// Fails if `quorate-log` is unreadable or corrupt.
-#[doc(hidden)]
 pub fn read_log_identity_hash<D: Disk>(disk: &D, dir: &Path) -> Result<u32, StateFileError> {
     let identity = read_log_identity(disk, dir)?;
     Ok(identity.map_or(0, |identity| crc32c(&identity.0)))

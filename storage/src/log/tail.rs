@@ -27,7 +27,6 @@ const ZERO_COPY_BATCH_BYTES_MIN: usize = 64 * 1024;
 
 /// The size from which the records of a Fetch response are cached in the response's buffer instead
 /// of being copied. Links to peers give responses this large their own allocation.
-#[doc(hidden)]
 pub const ZERO_COPY_RESPONSE_BYTES_MIN: usize = 8 * 1024;
 
 /// The memory that a cached batch takes besides its bytes: its entry in a queue that may be half
@@ -38,7 +37,6 @@ const BATCH_OVERHEAD_BYTES: usize = 2 * size_of::<StampedBatch>();
 const VECTOR_POOL_CAPACITY_MAX: usize = 32 * 1024;
 
 /// A batch that has no offset yet.
-#[doc(hidden)]
 pub enum NewBatch<'a> {
     /// A borrowed batch, which is copied into the cache.
     Borrowed(&'a [u8]),
@@ -118,7 +116,6 @@ impl Tail {
 
     /// Returns the records of a Fetch response in memory that the cache may keep. Small responses
     /// share a receive buffer with many others, most of which may be empty, so they are copied.
-    #[doc(hidden)]
     #[inline]
     pub fn adopt_fetched(&mut self, records: &Bytes) -> Bytes {
         match records.len() {
@@ -143,7 +140,6 @@ impl Tail {
 
     /// Sets a batch's base offset and leader epoch like [`Self::stamp`], but does not copy a batch
     /// that owns its buffer.
-    #[doc(hidden)]
     pub fn assign_offset_and_epoch(
         &mut self,
         batch: NewBatch,
@@ -244,7 +240,6 @@ impl Tail {
     }
 
     /// Returns the first offset that is cached, or the end of the log if none is.
-    #[doc(hidden)]
     #[must_use]
     pub fn start(&self) -> Offset {
         let first = self.batches.front();
@@ -252,7 +247,6 @@ impl Tail {
     }
 
     /// Returns the offset after the newest batch.
-    #[doc(hidden)]
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end_offset
@@ -275,20 +269,17 @@ impl Tail {
 
     /// Reads like [`Self::read`], but uses a pooled vector. The caller should give it back with
     /// [`Self::recycle`].
-    #[doc(hidden)]
     pub fn lend(&mut self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
         let parts = self.take_pooled_vector();
         self.read_into(parts, from, bytes_max, below)
     }
 
-    #[doc(hidden)]
     pub fn take_pooled_vector(&mut self) -> Vec<Bytes> {
         let parts = self.vector_pool.pop().unwrap_or_default();
         self.vector_pool_capacity -= parts.capacity();
         parts
     }
 
-    #[doc(hidden)]
     pub fn recycle(&mut self, mut parts: Vec<Bytes>) {
         if (1..=VECTOR_POOL_CAPACITY_MAX - self.vector_pool_capacity).contains(&parts.capacity()) {
             parts.clear();

@@ -22,7 +22,6 @@ use std::path::Path;
 const FREE_INODES_MIN: u64 = 4;
 
 /// A repeatable check of whether an open log could be opened again.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct RestartabilityCheck {
     /// The names and lengths of the snapshots that have passed. Their headers can be large, so they

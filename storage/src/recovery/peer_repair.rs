@@ -42,7 +42,6 @@ use std::path::{Path, PathBuf};
 const SEGMENT_BYTES_LIMIT: u64 = i32::MAX as u64;
 
 /// A source of records and snapshots from other voters, used for repair.
-#[doc(hidden)]
 pub trait PeerRepairSource {
     /// Fetches complete batches starting at offset `from`.
     fn fetch_records(&mut self, from: Offset) -> Option<Bytes>;
@@ -62,7 +61,6 @@ pub trait PeerRepairSource {
 }
 
 /// The outcome of a repair attempt.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PeerRepairOutcome {
@@ -79,7 +77,6 @@ pub enum PeerRepairOutcome {
 ///
 /// # Errors
 /// Fails if a state file is also corrupt, or on an I/O error.
-#[doc(hidden)]
 pub fn repair_log_from_peers<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -119,7 +116,6 @@ pub fn repair_log_from_peers<D: Disk>(
 }
 
 /// Returns the voter sets in the readable parts of a damaged log, in no particular order.
-#[doc(hidden)]
 pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
     let names = disk.list(dir).unwrap_or_default();
     let point = RecoveryPoint::read(disk, dir);

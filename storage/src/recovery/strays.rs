@@ -12,7 +12,6 @@ use std::io;
 use std::path::Path;
 
 /// Returns whether `dir` is a node's log directory.
-#[doc(hidden)]
 #[must_use]
 pub fn is_log_dir(dir: &Path) -> bool {
     let names = [PARTITION_METADATA_FILE_NAME, QUORUM_STATE_NAME];
@@ -26,7 +25,6 @@ fn read_snapshot_history_id<D: Disk>(disk: &D, snapshot: &Path) -> Option<Histor
 /// Returns the history ID (which distinguishes unrelated logs) from the newest snapshot in `dir`
 /// that has one. A log that lost its `quorate-history` file must reuse this ID, or it would reject
 /// its own snapshots.
-#[doc(hidden)]
 pub fn newest_snapshot_history_id<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> {
     let names = disk.list(dir).ok()?;
     let snapshots = names
@@ -50,7 +48,6 @@ pub fn newest_snapshot_history_id<D: Disk>(disk: &D, dir: &Path) -> Option<Histo
 ///
 /// # Errors
 /// Reports the first rejected file. Corruption is left to [`crate::open_log`].
-#[doc(hidden)]
 pub fn reject_foreign_snapshots<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -21,7 +21,6 @@ const CHECKSUM_BYTE_WEIGHTS: [u64; 256] = {
 
 /// Hashes of a serialized state machine, which replicas compare to detect divergence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct StateDigest {
     /// SipHash-1-3, with zeros as the key.
     pub hash: u64,

@@ -77,7 +77,6 @@ impl Download {
     ///
     /// # Errors
     /// Returns any I/O error.
-    #[doc(hidden)]
     pub fn remove_unfinished<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
         let names = disk.list(dir).during(Operation::List, dir)?;
         for name in names

@@ -20,7 +20,6 @@ const EARLIER_SNAPSHOTS_MAX: usize = 1000;
 
 impl SnapshotPlan {
     /// Expires the records before `end` regardless of timestamps, under the `delete` policy.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_expired_end_offset(mut self, end: Offset) -> Self {
         self.expired_end_offset = end.min(self.committed_end_offset);
@@ -28,7 +27,6 @@ impl SnapshotPlan {
     }
 
     /// Limits tombstone removal to offsets before `end`, under the `compact` policy.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_tombstone_removal_limit(mut self, end: Offset) -> Self {
         self.tombstone_removal_limit = Some(end);
@@ -36,7 +34,6 @@ impl SnapshotPlan {
     }
 
     /// Makes the job persist the record ages before it builds the snapshot.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_record_ages(mut self, ages: RecordAges) -> Self {
         self.record_ages = Some(ages);
@@ -45,7 +42,6 @@ impl SnapshotPlan {
 
     /// Returns a flag that, when set, cancels the job with
     /// [`Stopped`](crate::SnapshotError::Stopped).
-    #[doc(hidden)]
     #[must_use]
     pub fn cancel_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.cancel_flag)

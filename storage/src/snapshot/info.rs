@@ -28,7 +28,6 @@ pub struct SnapshotInfo {
     /// The voter set and cleanup policy at the snapshot's end.
     pub voters: Option<LoggedSet>,
     /// The metadata of the state machine image that precedes the batches, if any.
-    #[doc(hidden)]
     pub state: Option<StateImageMetadata>,
     /// The end offset and creation time (in milliseconds) of earlier snapshots and this one, oldest
     /// first.
@@ -37,10 +36,8 @@ pub struct SnapshotInfo {
     /// [`SnapshotHeader::first_tombstone_offset`].
     pub(crate) first_tombstone_offset: Option<Offset>,
     /// The offset from which compaction has kept all tombstones.
-    #[doc(hidden)]
     pub tombstones_kept_from_offset: Offset,
     /// The epoch of the first batch after the header, if that is a batch of data records.
-    #[doc(hidden)]
     pub first_batch_epoch: Option<Epoch>,
     /// A sparse index of batch offsets and file positions, ascending.
     pub(crate) offset_index: Arc<Vec<(Offset, u64)>>,
@@ -75,7 +72,6 @@ impl SnapshotInfo {
     }
 
     /// Returns the size of the batches between header and footer.
-    #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> u64 {
         self.data_byte_range
@@ -84,7 +80,6 @@ impl SnapshotInfo {
     }
 
     /// Returns whether the snapshot has any batch besides header and footer.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_records(&self) -> bool {
         self.data_byte_range.0 < self.data_byte_range.1
@@ -92,7 +87,6 @@ impl SnapshotInfo {
 
     /// Returns whether consumers read old offsets from this snapshot. If it holds only a state
     /// machine image, they read the remaining segments instead.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_readable_by_consumers(&self) -> bool {
         self.readable_from.is_some()
@@ -102,7 +96,6 @@ impl SnapshotInfo {
     }
 
     /// Returns the end offset of the previous snapshot, or 0.
-    #[doc(hidden)]
     #[must_use]
     pub fn previous_snapshot_end_offset(&self) -> Offset {
         self.snapshot_creation_times
@@ -114,7 +107,6 @@ impl SnapshotInfo {
     /// Returns the log start offset to report to consumers, or `None` if they do not read from this
     /// snapshot. The result exceeds `readable_from` only if the offsets in between held no data
     /// records.
-    #[doc(hidden)]
     #[must_use]
     pub fn earliest_offset(&self) -> Option<Offset> {
         let policy = self.voters.as_ref().and_then(|set| set.voters.policy);
@@ -128,7 +120,6 @@ impl SnapshotInfo {
     }
 
     /// Returns a lower bound on the offset of the first tombstone that can expire.
-    #[doc(hidden)]
     #[must_use]
     pub fn first_tombstone_offset(&self) -> Offset {
         let first = self.first_tombstone_offset.or(self.readable_from);
@@ -136,7 +127,6 @@ impl SnapshotInfo {
     }
 
     /// Returns whether the snapshot may contain several records per key, as after a restore.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_have_duplicate_keys(&self) -> bool {
         self.first_tombstone_offset.is_none() && self.first_tombstone_offset() < self.id.offset

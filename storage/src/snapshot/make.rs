@@ -135,7 +135,6 @@ impl SnapshotPlan {
     }
 
     /// Sets the maximum number of log bytes buffered during compaction.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_buffered_bytes_max(mut self, bytes: usize) -> Self {
         self.buffered_bytes_max = bytes;
@@ -143,7 +142,6 @@ impl SnapshotPlan {
     }
 
     /// Sets the offset up to which readers may have read before retention removes any record.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_high_watermark(mut self, offset: Offset) -> Self {
         self.high_watermark = offset;
@@ -151,7 +149,6 @@ impl SnapshotPlan {
     }
 
     /// Supplies in-memory checkpoints, which let the `delete` policy skip reading most of the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_state_checkpoints(mut self, outline: &DerivedStateCheckpoints) -> Self {
         self.state_checkpoints =
@@ -161,7 +158,6 @@ impl SnapshotPlan {
 
     /// Attaches a state machine image. Under the `delete` policy it replaces all earlier records;
     /// under `keep` it is only hashed.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_state_to_save(mut self, save: Arc<PendingStateSave>) -> Self {
         assert_eq!(
@@ -175,7 +171,6 @@ impl SnapshotPlan {
     }
 
     /// Sets whether snapshotting has fallen behind the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_overdue_flag(mut self, is_late: bool) -> Self {
         self.is_overdue = is_late;
@@ -184,7 +179,6 @@ impl SnapshotPlan {
 
     /// Returns whether the snapshot job is overdue and expensive (it compacts or saves a state
     /// machine). Such a job needs a fair share of CPU time.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_overdue_and_expensive(&self) -> bool {
         self.is_overdue
@@ -224,7 +218,6 @@ impl SnapshotPlan {
     }
 
     /// Returns how many bytes snapshotting must process per appended byte to keep up with the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn work_bytes_per_appended_byte(&self) -> u64 {
         match self.cleanup_policy.cleanup {

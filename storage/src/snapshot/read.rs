@@ -73,7 +73,6 @@ impl SnapshotRead {
 
     /// Plans a read like [`Self::records`] of several ascending `ranges`, which skips the file
     /// between them. A result that `bytes_max` has cut short lacks only its last batches.
-    #[doc(hidden)]
     #[must_use]
     pub fn record_ranges(
         dir: &Path,
@@ -115,7 +114,6 @@ impl SnapshotRead {
 
     /// Plans a raw read that excludes the header, which contains users and ACL rules. `position` is
     /// relative to the header's end.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_raw_bytes_after_header(
         dir: &Path,
@@ -134,7 +132,6 @@ impl SnapshotRead {
     }
 
     /// Plans a read that validates `range` with direct I/O and returns no data.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_validation(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
         let mut read = Self::part(dir, snapshot, 0, 0);
@@ -149,13 +146,11 @@ impl SnapshotRead {
         read
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_requester(self, requester: ReadRequester) -> Self {
         Self { requester, ..self }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn requester(&self) -> ReadRequester {
         self.requester

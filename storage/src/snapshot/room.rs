@@ -17,7 +17,6 @@ use std::path::Path;
 ///
 /// # Errors
 /// Returns any I/O error other than a full disk.
-#[doc(hidden)]
 pub fn reserve_snapshot_space<D: Disk>(
     disk: &D,
     dir: &Path,

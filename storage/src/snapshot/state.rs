@@ -20,7 +20,6 @@ const PAUSE_INTERVAL_BYTES: usize = 64 * 1024;
 type SerializeStateFn = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A point-in-time view of a state machine, waiting to be serialized.
-#[doc(hidden)]
 pub struct PendingStateSave {
     pub metadata: StateImageMetadata,
     serialize_fn: Mutex<Option<SerializeStateFn>>,
@@ -133,7 +132,6 @@ impl PeriodicPause<'_> {
 }
 
 /// Reads a snapshot for a state machine: first the bytes of its state, then the batches.
-#[doc(hidden)]
 pub struct StateReader<'a> {
     /// A callback that reads the next batch into the buffer, leaving it empty at the end.
     read_next_batch: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
@@ -190,7 +188,6 @@ impl Read for StateReader<'_> {
 ///
 /// # Errors
 /// Fails without calling `load` if validation fails.
-#[doc(hidden)]
 pub fn read_state_machine_image<D: Disk, T>(
     disk: &D,
     path: &Path,

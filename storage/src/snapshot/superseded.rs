@@ -16,11 +16,9 @@ use std::ops::RangeInclusive;
 const INITIAL_KEYS: usize = 1024;
 
 /// A callback that receives each data batch of a sequence, and returns whether it needs more.
-#[doc(hidden)]
 pub type BatchVisitor<'a> = &'a mut dyn FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>;
 
 /// A filter that removes the superseded records from one sequence of batches.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct SupersededRecords {
     indexes: RecordOffsetSet,

@@ -345,7 +345,6 @@ pub fn remove_older_snapshots<D: Disk>(
 ///
 /// # Errors
 /// Returns any I/O error.
-#[doc(hidden)]
 pub fn remove_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<(), StorageError> {
     delete_files(disk, path.parent().unwrap_or(path), [path.to_owned()])
 }

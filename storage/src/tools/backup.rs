@@ -105,7 +105,6 @@ impl<'a> Backup<'a> {
     ///
     /// # Errors
     /// Returns any I/O error.
-    #[doc(hidden)]
     pub fn begin(
         path: &'a Path,
         start: Offset,
@@ -131,7 +130,6 @@ impl<'a, D: Disk> Backup<'a, D> {
     ///
     /// # Errors
     /// Fails if the file cannot be created.
-    #[doc(hidden)]
     pub fn begin_with_state(
         disk: &'a D,
         path: &'a Path,
@@ -186,7 +184,6 @@ impl<'a, D: Disk> Backup<'a, D> {
 
     /// Sets the backup's epoch to one that the quorum has reached. This can be higher than the
     /// epoch of any data batch.
-    #[doc(hidden)]
     pub fn set_quorum_epoch(&mut self, epoch: Epoch) {
         self.last_epoch_and_timestamp.0 = epoch;
     }
@@ -259,7 +256,6 @@ pub fn inspect_snapshot(
 ///
 /// # Errors
 /// Fails if its first batch cannot be read.
-#[doc(hidden)]
 pub fn derived_state_in_snapshot(
     path: &Path,
     end: Offset,
@@ -272,7 +268,6 @@ pub fn derived_state_in_snapshot(
 ///
 /// # Errors
 /// Fails if its first batch cannot be read.
-#[doc(hidden)]
 pub fn read_backup_access_flags(path: &Path) -> Result<u8, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(to_backup_error(path))?;
     Ok(header.access_control_flags)

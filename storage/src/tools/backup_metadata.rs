@@ -11,7 +11,6 @@ use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::Path;
 
 /// The settings and the derived state with which a backup begins.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct BackupMetadata {
     pub cluster_id: String,

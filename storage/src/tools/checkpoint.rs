@@ -95,7 +95,6 @@ impl CheckpointWriter {
     ///
     /// # Errors
     /// Returns any I/O error.
-    #[doc(hidden)]
     pub fn set_final_end_and_timestamp(
         &mut self,
         end: Offset,

@@ -24,7 +24,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The default number of offsets to skip after a restore, so that the offsets of lost records are
 /// not reused. It equals 11 days of writes at a million records per second.
-#[doc(hidden)]
 pub const OFFSET_GAP: i64 = 1_000_000_000_000;
 
 /// The number of epochs skipped after a restore. Kafka clients ignore a leader with an older epoch
@@ -37,7 +36,6 @@ const EPOCH_GAP_MULTIPLIER_MAX: i64 = 128;
 
 /// The rule for how many offsets to skip after a restore. Skipping ensures that new records do not
 /// reuse the offsets of records that were lost.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GapRule {
     /// Skip this many offsets.

@@ -35,7 +35,6 @@ const SECTOR_BYTES: u64 = 512;
 
 /// Returns the offset up to which a recovery would keep the log in `dir`, if a copy during writes
 /// explains the `fault` with which the log has failed to open.
-#[doc(hidden)]
 #[must_use]
 pub fn live_copy_recoverable_end(dir: &Path, fault: &RecoveryError) -> Option<Offset> {
     read_live_copy(dir, fault).map(|(survivor, _)| survivor.log_end)
@@ -88,7 +87,6 @@ pub(super) fn read_live_copy(
 ///
 /// # Errors
 /// Fails if the active segment cannot be read or truncated.
-#[doc(hidden)]
 pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     let bases = segment_base_offsets(&FileDisk.list(dir)?).into_iter();
     let last = segment_path(dir, bases.max().unwrap_or_default(), SegmentFile::Log);

@@ -30,7 +30,6 @@ pub(super) const RECOVERED_MARKER_FILE_NAME: &str = "quorate-recovered";
 const READ_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The log of a stopped node.
-#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct SurvivingLog {

@@ -24,7 +24,6 @@ use std::path::Path;
 const CLOCK_BASED_START_PLACEHOLDER: u64 = u64::MAX;
 
 /// A restore into one directory.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Restore<'a> {
     /// The path of the backup file.
@@ -174,7 +173,6 @@ impl Restore<'_> {
 ///
 /// # Errors
 /// Fails on corruption or an I/O error.
-#[doc(hidden)]
 pub fn copy_snapshot_with_new_end<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -13,7 +13,6 @@ use quorate_raft::Offset;
 use std::path::Path;
 
 /// A position that a node has made durable.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DurablePosition {
     /// The epoch in the election state.

@@ -23,7 +23,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The single-voter log that `quorate recover` builds from a surviving node's log.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ReplacementLog<'a> {
     /// The log's directory in the data directory.

@@ -20,7 +20,6 @@ const OLD_LOG_STAGING_DIR: &str = "recover-old";
 
 /// The file that records which access control the records need. It stays in place during a swap,
 /// because the new log has the same records.
-#[doc(hidden)]
 pub const ENFORCED_ACCESS_FILE_NAME: &str = "quorate-enforced";
 
 fn has_log(dir: &Path) -> bool {
@@ -28,7 +27,6 @@ fn has_log(dir: &Path) -> bool {
 }
 
 /// Returns whether `quorate recover` was interrupted while it moved the files of the log in `dir`.
-#[doc(hidden)]
 #[must_use]
 pub fn is_swap_interrupted(dir: &Path) -> bool {
     let old = dir.join(OLD_LOG_STAGING_DIR);
@@ -87,7 +85,6 @@ pub(super) fn swap_log_files(dir: &Path) -> Result<(), StorageError> {
 ///
 /// # Errors
 /// Returns any I/O error. The call can be repeated.
-#[doc(hidden)]
 pub fn finish_swap(dir: &Path) -> Result<(), StorageError> {
     if !is_swap_interrupted(dir) {
         return Ok(());

@@ -34,7 +34,6 @@ use crate::loops::disk_budget::{DiskBudget, freeing};
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
 use crate::machine::cpu_usage::SharedCpuUsage;
-#[doc(hidden)]
 pub use crate::released::Task;
 use crate::thread_group;
 use bytes::Bytes;
@@ -111,9 +110,7 @@ pub enum Done {
         /// The resolved addresses, in order of preference.
         result: io::Result<Vec<SocketAddr>>,
     },
-    #[doc(hidden)]
     LeaderSaid(Option<DescribeQuorumPartitionResponse>),
-    #[doc(hidden)]
     Forwarded(u64, Option<ApiResponse>),
 }
 

@@ -77,7 +77,6 @@ impl FileSystem {
     ///
     /// # Errors
     /// Fails if a directory is not writable, or has a risk that requires `takes_any`.
-    #[doc(hidden)]
     pub fn check_data_dirs(config: &ServerConfig, takes_any: bool) -> Result<Self, DataDirError> {
         let of_dir = || Self::detect(&config.log_dir, takes_any);
         let log = config.topic_dir();
@@ -143,7 +142,6 @@ impl FileSystem {
     }
 
     /// Logs a warning if the file system has a durability risk.
-    #[doc(hidden)]
     pub fn warn_of_durability_risk(&self) {
         if let Some(warning) = &self.warning {
             tracing::warn!("{warning}");

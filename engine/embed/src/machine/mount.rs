@@ -40,7 +40,6 @@ pub fn warn_of_barriers(dirs: &[&Path]) {
 /// Returns whether submitting a write in `dir` may block on the disk. ext4 journals the
 /// modification time immediately unless mounted with `lazytime`. Unknown mounts are assumed to
 /// block.
-#[doc(hidden)]
 #[must_use]
 pub fn may_block_on_write_submit(dir: &Path) -> bool {
     mount_id(dir).is_none_or(|id| journals_mtime_updates(&read_mountinfo(), &id))

@@ -60,7 +60,6 @@ pub enum Purpose {
     Trial,
     /// The node formats an empty directory itself, and enables conditional writes if it bootstraps
     /// the quorum.
-    #[doc(hidden)]
     Start,
 }
 

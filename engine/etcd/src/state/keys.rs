@@ -588,7 +588,6 @@ impl MvccStore {
 
     /// Panics unless the tree, history, lease index and quota usage agree with each other. Visits
     /// every version, so it is meant for tests.
-    #[doc(hidden)]
     pub fn check_invariants(&self) {
         self.latest_versions.check_invariants();
         self.history.check_invariants();

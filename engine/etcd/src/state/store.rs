@@ -310,7 +310,6 @@ impl Store {
     ///
     /// Every command preserves these invariants. The check is only for tests, because it visits the
     /// whole store, and because an imported file need not satisfy all of them.
-    #[doc(hidden)]
     pub fn check_invariants(&self) {
         self.keys.check_invariants();
         self.auth.check_invariants();

@@ -16,7 +16,6 @@ const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 ///
 /// An unrelated quorum may use the ports after 9092, and must not receive writes while voter 1 is
 /// down. Such a port is therefore included only if the matching peer port is open too.
-#[doc(hidden)]
 #[must_use]
 pub fn default_servers() -> Vec<Endpoint> {
     let is_open = |port: u16| {

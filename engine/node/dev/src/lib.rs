@@ -257,7 +257,6 @@ pub fn run_quorum(options: &DevOptions, is_secure: bool) -> Result<(), DevError>
 ///
 /// # Errors
 /// Also fails if a setting is invalid.
-#[doc(hidden)]
 pub fn run_with_settings(
     options: &DevOptions,
     is_secure: bool,
@@ -338,7 +337,6 @@ impl RunningQuorum {
     ///
     /// # Errors
     /// Fails if the files differ or cannot be read.
-    #[doc(hidden)]
     pub fn check_users_and_acls_match(&self) -> Result<(), DevError> {
         let first = &self.layout.voters[0].config;
         self.layout.user_and_acl_files(first).map(drop)

@@ -7,7 +7,6 @@ use std::io;
 use std::path::Path;
 
 /// Returns the topic of the log in the data directory `dir`, if that has exactly one log.
-#[doc(hidden)]
 #[must_use]
 pub fn stored_topic(dir: &Path) -> Option<String> {
     let mut topics = fs::read_dir(dir).ok()?.flatten().filter_map(|entry| {

@@ -11,5 +11,4 @@ pub mod signals;
 pub mod systemd;
 
 pub use process::run_node;
-#[doc(hidden)]
 pub use restart::ProcessRestarter;

@@ -15,7 +15,6 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// Fails if the node cannot start, or stops because of a fatal error such as a disk failure.
-#[doc(hidden)]
 pub fn run_node(config: ServerConfig, purpose: Purpose) -> Result<(), ServerError> {
     abort_on_panic();
     server::run(config, purpose, StandaloneProcess { signals: None })

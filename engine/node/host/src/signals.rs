@@ -12,7 +12,6 @@
 //! container.
 
 use quorate_engine::Controls;
-#[doc(hidden)]
 pub use quorate_engine::StopRequest;
 use quorate_terminal::logging;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
@@ -55,7 +54,6 @@ pub fn end_also_as_process_1() -> io::Result<()> {
 ///
 /// # Errors
 /// Fails if the signal handlers cannot be registered.
-#[doc(hidden)]
 pub fn ignore_sigterm() -> io::Result<()> {
     flag::register_conditional_shutdown(SIGINT, exit_code(SIGINT), Arc::new(true.into()))?;
     USES_DEFAULT_STOP_HANDLER.store(false, Ordering::SeqCst);
@@ -67,7 +65,6 @@ pub fn ignore_sigterm() -> io::Result<()> {
 static STOPS_ON_HANGUP: AtomicBool = AtomicBool::new(false);
 
 /// Makes the node that this process is about to run stop with its terminal, except under `nohup`.
-#[doc(hidden)]
 pub fn stop_on_hangup() {
     STOPS_ON_HANGUP.store(!is_ignored(SIGHUP), Ordering::SeqCst);
 }
@@ -89,7 +86,6 @@ fn exit_during_startup(signal: i32) -> ! {
 }
 
 /// Ends this process as if `signal` had no handler.
-#[doc(hidden)]
 pub fn exit_with_signal(signal: i32) -> ! {
     logging::flush(logging::EXIT_PATIENCE);
     if std::process::id() != 1 {
@@ -173,7 +169,6 @@ impl NodeSignals {
 ///
 /// # Errors
 /// Fails if the signal handlers cannot be registered.
-#[doc(hidden)]
 pub fn defer_stop_signals(
     received: &Arc<AtomicUsize>,
     on_signal: impl FnOnce(i32) + Send + 'static,

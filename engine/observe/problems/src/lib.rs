@@ -10,10 +10,8 @@
 //! lock, so it is meant for rare events.
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod majority;
 pub mod refused;
-#[doc(hidden)]
 pub mod rejected;
 pub mod throttle;
 
@@ -82,7 +80,6 @@ pub struct Problem {
 
 impl Problem {
     /// Creates a problem that concerns node `id` at `address`.
-    #[doc(hidden)]
     pub fn new(kind: ProblemKind, id: NodeId, address: impl ToString, text: impl ToString) -> Self {
         let address = address.to_string();
         let text = text.to_string();

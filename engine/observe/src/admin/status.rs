@@ -59,7 +59,6 @@ impl<'a> From<&'a LostMajority> for LostMajorityJson<'a> {
 }
 
 /// A problem as the status page and `quorum describe` show it.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ProblemJson {
     pub kind: String,

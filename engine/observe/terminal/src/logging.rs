@@ -258,7 +258,6 @@ pub fn say(line: &str) {
 
 /// Writes the reason for an exit like [`say`], and discards the events that background threads log
 /// afterwards, so that a reader finds the reason on the last line.
-#[doc(hidden)]
 pub fn say_last(line: &str) {
     IS_CLOSED.store(true, Ordering::Release);
     say(line);

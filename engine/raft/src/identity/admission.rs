@@ -451,7 +451,6 @@ impl Raft {
 
     /// Returns whether the process at the address of `voter` has a different directory id than the
     /// log lists.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_wrong_directory_id(&self, voter: NodeId) -> bool {
         let identities = self

@@ -45,7 +45,6 @@ use alloc::vec::Vec;
 const PEER_VOTER_LISTS_MAX: usize = 64;
 
 /// The bootstrap rule, which decides when voters with empty logs may create a quorum.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BootstrapPolicy {
     /// An operator has formatted each voter, so a majority may create the quorum immediately.
@@ -58,7 +57,6 @@ pub enum BootstrapPolicy {
 }
 
 /// The reason why a node is blocking the bootstrap of a new quorum.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BootstrapBlocker {
     /// The node does not respond.
@@ -274,7 +272,6 @@ impl Raft {
     /// Returns whether this process has taken part in a
     /// [unanimous bootstrap](crate#unanimous-bootstrap) since it started. Returns `false` once it
     /// learns that the quorum already existed.
-    #[doc(hidden)]
     #[must_use]
     pub fn took_part_in_bootstrap(&self) -> bool {
         self.bootstrap.policy == BootstrapPolicy::All && self.is_founder()
@@ -290,7 +287,6 @@ impl Raft {
 
     /// Returns whether this replica is creating a new quorum together with all configured voters,
     /// and has not yet recorded on disk that this is complete.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_bootstrapping(&self) -> bool {
         self.bootstrap.phase.may_bootstrap_quorum() && self.bootstrap.policy == BootstrapPolicy::All
@@ -385,7 +381,6 @@ impl Raft {
     /// Returns whether this replica must wait for the leader of an existing quorum instead of
     /// starting elections. A node configured as the only voter waits until it has fetched the real
     /// voter set.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaits_existing_quorum(&self) -> bool {
         let is_alone = self.is_only_voter() && !self.has_voters_in_log();
@@ -396,7 +391,6 @@ impl Raft {
 
     /// Returns the nodes that are blocking a [unanimous bootstrap](crate#unanimous-bootstrap),
     /// ordered by id.
-    #[doc(hidden)]
     #[must_use]
     pub fn voters_blocking_bootstrap(&self, now: Instant) -> Vec<(NodeId, BootstrapBlocker)> {
         if !self.awaits_unanimous_bootstrap() {

@@ -51,7 +51,6 @@ pub(crate) struct SuspectedClone {
 impl Introduction {
     /// Returns whether this process runs on the directory of `replica` or on a copy of it. `start`
     /// is the start id of any process of that directory.
-    #[doc(hidden)]
     #[must_use]
     pub fn shares_directory_with(&self, replica: ReplicaKey, start: u64) -> bool {
         self.replica == replica && !are_on_different_disks(self.start, start)
@@ -83,7 +82,6 @@ impl VoterProcessTable {
 impl Raft {
     /// Returns the evidence, for the operator, if this process has been proven to run on a copy of
     /// a directory. The driver must then mark the directory durably, and stop.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn clone_evidence(&self) -> Option<&'static str> {

@@ -40,7 +40,6 @@ const CLOCK_TOLERANCE_S: u64 = 10;
 
 /// A restored replica's progress in choosing the [offset gap](crate#offset-gap) that follows its
 /// backup.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RestoreGapState {
     /// The normal state. Either the log was not restored from a backup, or it has already skipped
@@ -58,7 +57,6 @@ pub enum RestoreGapState {
 impl Raft {
     /// Returns this replica's progress in choosing the [offset gap](crate#offset-gap) after a
     /// restore.
-    #[doc(hidden)]
     #[must_use]
     pub fn restore_gap(&self) -> RestoreGapState {
         self.log_identity.current_identity.restore_gap
@@ -66,7 +64,6 @@ impl Raft {
 
     /// Sets the wall-clock time, in ms since the Unix epoch. Call this at startup and before each
     /// tick.
-    #[doc(hidden)]
     pub fn set_wall_clock(&mut self, now: Instant, wall_ms: i64) {
         let is_first = self
             .log_identity
@@ -246,7 +243,6 @@ impl Raft {
     /// Returns the offset and epoch at which the voters have agreed to continue a log restored from
     /// a backup. The caller must now copy the backup's snapshot to that position. Returns `None` if
     /// no copy is due.
-    #[doc(hidden)]
     #[must_use]
     pub fn agreed_restore_position(&self) -> Option<OffsetAndEpoch> {
         let first = self.log_identity.restore_epoch();
@@ -264,7 +260,6 @@ impl Raft {
     ///
     /// # Panics
     /// Panics if `id` is not the requested snapshot.
-    #[doc(hidden)]
     pub fn on_restore_snapshot_copied(
         &mut self,
         now: Instant,

@@ -47,7 +47,6 @@ fn epoch_from_wall_clock(wall_ms: i64) -> i64 {
 
 /// Returns the log start position for a [clock-derived epoch](crate#clock-derived-epoch), or `None`
 /// if the epoch is outside the clock-derived range.
-#[doc(hidden)]
 #[must_use]
 pub fn restore_position_from_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
     let number = i64::from(epoch.0);
@@ -59,7 +58,6 @@ pub fn restore_position_from_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
 
 /// Returns the start position for a log restored at time `wall_ms` from a backup that ends at
 /// `end`. Returns `None` if the offsets or epochs are exhausted.
-#[doc(hidden)]
 #[must_use]
 pub fn restore_position_from_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoch> {
     let seconds = (end.offset.0 - CLOCK_DERIVED_OFFSET_MIN).div_euclid(RESERVED_OFFSETS_PER_SECOND);
@@ -81,7 +79,6 @@ pub fn restore_position_from_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<
 
 /// Returns the time in ms until the [wall-clock second](crate#clock-derived-epoch) that corresponds
 /// to `epoch` is over, or 0 if the clock is far behind that second.
-#[doc(hidden)]
 #[must_use]
 pub fn ms_until_clock_passes_epoch(epoch: Epoch, wall_ms: i64) -> u64 {
     let lead = i64::from(epoch.0) - epoch_from_wall_clock(wall_ms);

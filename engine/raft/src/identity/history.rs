@@ -40,11 +40,9 @@ use crate::types::{Epoch, Instant, Offset};
 const WRITE_INTERVAL_MS: u64 = 1_000;
 
 /// The highest offset at which the first leader's initial control records can end.
-#[doc(hidden)]
 pub const BOOTSTRAP_RECORDS_END_MAX: Offset = Offset(3);
 
 /// The identifier that all replicas of a log share, and that distinguishes it from unrelated logs.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HistoryId {
     /// The id of the backup or recovery from which the log started, or 0 if it started empty.
@@ -63,7 +61,6 @@ impl HistoryId {
 
 /// The persisted identity of a log: the `quorate-history` file, the bootstrap marker files and the
 /// quorum name file.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredHistory {
     /// The identifier that all replicas of the log share.
@@ -102,7 +99,6 @@ impl StoredHistory {
 
 /// A write of the [history files](crate#history-files) that the driver must perform, and then
 /// report with [`Raft::on_history_written`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryWrite {
     /// The new content of `quorate-history`.
@@ -201,7 +197,6 @@ impl Raft {
     ///
     /// `log_version` is the version stored in the directory. `random` must be unique to this run of
     /// the process.
-    #[doc(hidden)]
     pub fn load_history(&mut self, stored: StoredHistory, log_version: u8, random: u64) {
         self.log_identity.pregenerated_history_id = random.max(1);
         self.log_identity.persisted_identity = stored;
@@ -235,7 +230,6 @@ impl Raft {
 
     /// Records the epoch and checksum of the batch at offset 0. Call this at startup, and whenever
     /// that batch is appended.
-    #[doc(hidden)]
     pub fn set_first_batch_fingerprint(&mut self, epoch: Epoch, crc: u32) {
         self.log_identity.first_batch_fingerprint = Some((epoch, crc));
     }
@@ -318,7 +312,6 @@ impl Raft {
     /// - The marker file which says that no quorum has accepted this data directory yet.
     ///
     /// Call this before executing the first output. A failed write is requested again later.
-    #[doc(hidden)]
     pub fn store_history_at_startup(
         &mut self,
         now: Instant,
@@ -332,7 +325,6 @@ impl Raft {
     }
 
     /// Returns the identifier that all replicas of this log share, as far as it is known.
-    #[doc(hidden)]
     #[must_use]
     pub fn history_id(&self) -> HistoryId {
         self.log_identity.announced_id()
@@ -340,7 +332,6 @@ impl Raft {
 
     /// Returns the offset below which all records are known to be committed. Unlike the high
     /// watermark, it survives restarts.
-    #[doc(hidden)]
     #[must_use]
     pub fn known_committed_offset(&self) -> Offset {
         let noted = self.log_identity.current_identity.committed_offset;
@@ -506,7 +497,6 @@ impl Raft {
     ///
     /// After a restart in this state, the replica could not tell empty nodes that their quorum
     /// exists. A quorum that gets no id, for example under a Kafka leader, is never in this state.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_storing_history_id(&self) -> bool {
         let history = &self.log_identity;
@@ -518,7 +508,6 @@ impl Raft {
 
     /// Returns the next write of the [history files](crate#history-files), if one is due and none
     /// is in flight. Call this after each event loop iteration.
-    #[doc(hidden)]
     pub fn next_history_write(&mut self, now: Instant) -> Option<HistoryWrite> {
         if self.history_write_deadline()? > now {
             return None;
@@ -528,7 +517,6 @@ impl Raft {
     }
 
     /// Returns the time at which [`Raft::next_history_write`] will return a write.
-    #[doc(hidden)]
     #[must_use]
     pub fn history_write_deadline(&self) -> Option<Instant> {
         if self.log_identity.write_in_flight.is_some() {
@@ -547,7 +535,6 @@ impl Raft {
 
     /// Returns the write that would bring the [history files](crate#history-files) up to date, even
     /// if it is not due yet. A node performs it last when shutting down.
-    #[doc(hidden)]
     #[must_use]
     pub fn pending_history_write(&self) -> Option<HistoryWrite> {
         let history = &self.log_identity;
@@ -587,7 +574,6 @@ impl Raft {
     ///
     /// # Panics
     /// Panics if no write is in flight.
-    #[doc(hidden)]
     pub fn on_history_written(&mut self, now: Instant, has_succeeded: bool) {
         let history = &mut self.log_identity;
         let write = history

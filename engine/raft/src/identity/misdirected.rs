@@ -38,7 +38,6 @@ impl Raft {
 
     /// Returns the checksum of the address at which the voter set lists the receiver of `request`,
     /// or 0. `reached` returns the replica that has responded at that peer's address.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn listed_address_checksum(
@@ -70,7 +69,6 @@ impl Raft {
     }
 
     /// Returns the metadata to attach to a request to `to`, where the replica `reached` responds.
-    #[doc(hidden)]
     #[must_use]
     pub fn sender_metadata_for(
         &self,

@@ -14,7 +14,6 @@ use crate::replication::progress::Progress;
 const UNNAMED_QUORUM_HASH: u64 = 1;
 
 /// The hashes of the quorum names that a node sends to its peers. Both are 0 for an older release.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuorumNameHashes {
     /// The hash of the persisted quorum name, or 0 if there is none.
@@ -47,7 +46,6 @@ impl QuorumNameHashes {
 
 /// Returns the FNV-1a hash of a quorum name. The hash is persisted, so it must not change between
 /// releases.
-#[doc(hidden)]
 #[must_use]
 pub fn hash_quorum_name(name: &str) -> u64 {
     let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);

@@ -28,7 +28,6 @@ use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
 
 /// The number of the newest epochs whose checksums a driver should read at startup.
-#[doc(hidden)]
 pub const EPOCH_CHECKSUMS_AT_STARTUP: usize = 16;
 
 /// The maximum number of refused leader epochs that are remembered.
@@ -41,7 +40,6 @@ const LISTED_EPOCHS_MAX: usize = 64;
 pub(crate) const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
 
 /// The checksum of the first batch of an epoch.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochChecksum {
     pub epoch: Epoch,
@@ -49,7 +47,6 @@ pub struct EpochChecksum {
 }
 
 /// The committed records of one epoch that a log has.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommittedEpoch {
     pub epoch: Epoch,
@@ -83,7 +80,6 @@ impl Raft {
     }
 
     /// Reports the checksum of the control batch at `offset`, which may begin its epoch.
-    #[doc(hidden)]
     pub fn on_control_batch(&mut self, offset: Offset, checksum: EpochChecksum) {
         let EpochChecksum { epoch, crc } = checksum;
         if self.rollback_guard.is_some() && self.log.first_offset_of_epoch(epoch) == Some(offset) {
@@ -93,7 +89,6 @@ impl Raft {
 
     /// Takes the start of an epoch whose first batch the driver must read. The driver reports the
     /// result to [`Raft::on_epoch_start_read`].
-    #[doc(hidden)]
     pub fn take_wanted_epoch_start(&mut self) -> Option<EpochStart> {
         let epoch = self.rollback_guard.as_mut()?.wanted_epoch.take()?;
         let start_offset = self.log.first_offset_of_epoch(epoch)?;
@@ -104,7 +99,6 @@ impl Raft {
     }
 
     /// Reports the checksum of the batch at `start`, or `None` if that batch cannot be read.
-    #[doc(hidden)]
     pub fn on_epoch_start_read(&mut self, start: EpochStart, crc: Option<u32>) {
         if self.log.first_offset_of_epoch(start.epoch) == Some(start.start_offset) {
             self.log.set_epoch_checksum(start.epoch, crc);
@@ -112,7 +106,6 @@ impl Raft {
     }
 
     /// Returns the offset at which the epoch of the record at `offset` began, if the log has both.
-    #[doc(hidden)]
     #[must_use]
     pub fn start_of_epoch_at(&self, offset: Offset) -> Option<Offset> {
         self.log
@@ -121,7 +114,6 @@ impl Raft {
 
     /// Returns the newest epochs of the log in ascending order, so that a client can notice a
     /// rollback. The list is empty unless this replica leads, and has committed in its epoch.
-    #[doc(hidden)]
     #[must_use]
     pub fn committed_epochs(&self) -> Vec<CommittedEpoch> {
         let State::Leader(leader) = &self.state else {
@@ -145,7 +137,6 @@ impl Raft {
 
     /// Returns the high watermark with the epoch of the record before it, and the checksum of that
     /// epoch if it is known. A reader presents them later to [`Raft::has_committed_end`].
-    #[doc(hidden)]
     #[must_use]
     pub fn committed_end(&self) -> Option<(OffsetAndEpoch, Option<u32>)> {
         let offset = self.high_watermark()?;
@@ -157,7 +148,6 @@ impl Raft {
 
     /// Returns whether the committed log continues one that had this [`Raft::committed_end`], or
     /// `None` if the records that would tell are gone.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_committed_end(&self, end: OffsetAndEpoch, crc: Option<u32>) -> Option<bool> {
         let checksums = crc.zip(self.log.epoch_checksum(end.epoch).flatten());

@@ -32,7 +32,6 @@ const FETCH_TIMEOUTS_AFTER_STEP_DOWN: u64 = 5;
 
 /// Metadata about the sender that a Quorate node attaches to each request and response. Kafka nodes
 /// send none.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SenderMetadata {
     /// The identifier that all replicas of the sender's log share, and that no unrelated log has.
@@ -95,7 +94,6 @@ pub struct SenderMetadata {
 
 /// A fingerprint of a log's first batch. The batch contains the time of the first election, so it
 /// distinguishes logs that have no [history id](crate#history-id) yet.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FirstBatchFingerprint {
     /// The leader epoch of the batch.
@@ -123,7 +121,6 @@ impl FirstBatchFingerprint {
 ///
 /// A log whose id or originating backup is known sets `restore_epoch` and
 /// `sole_voter_since_offset`. Any other log sets `last_epoch` and `multi_voter_record_offset`.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogLineage {
     /// The epoch at which the log started after a restore from a backup or a recovery.
@@ -190,7 +187,6 @@ impl SenderMetadata {
 }
 
 /// The reason why a process is rejected regardless of its node id and directory.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerRejectionReason {
     /// The process's log is unrelated to the local log, so the process belongs to another quorum.
@@ -225,7 +221,6 @@ pub enum PeerRejectionReason {
 }
 
 /// A process whose messages this replica rejects.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RejectedPeer {
     /// The node id of the process. Negative if it is only known as a bootstrap server.
@@ -241,7 +236,6 @@ pub struct RejectedPeer {
 impl Raft {
     /// Returns the metadata to attach to outgoing messages, or `None` before [`Raft::load_history`]
     /// is called.
-    #[doc(hidden)]
     #[must_use]
     pub fn sender_metadata(&self) -> Option<SenderMetadata> {
         if let Some(readable_version) = self.emulated_log_version() {
@@ -280,7 +274,6 @@ impl Raft {
     ///
     /// The caller must have validated the cluster id, topic and partition. Everything else,
     /// including `sender` and `stamp`, is validated here.
-    #[doc(hidden)]
     pub fn on_peer_request(
         &mut self,
         now: Instant,
@@ -348,7 +341,6 @@ impl Raft {
     ///
     /// `batches` are the complete, CRC-checked batches of a Fetch response, in order. `voters` are
     /// the voters records in those batches.
-    #[doc(hidden)]
     pub fn on_peer_response(
         &mut self,
         now: Instant,
@@ -412,7 +404,6 @@ impl Raft {
     }
 
     /// Returns the processes whose messages this replica rejects, with the most recent last.
-    #[doc(hidden)]
     #[must_use]
     pub fn rejected_peers(&self) -> &[RejectedPeer] {
         &self.rejected_peers
@@ -456,7 +447,6 @@ impl Raft {
     /// `origin` identifies the backup from which their log started. A restored node steps down only
     /// for voters restored from the same backup, because survivors of the original quorum must not
     /// block the restore.
-    #[doc(hidden)]
     pub fn step_down_for_existing_quorum(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
         if !self.bootstrapped_as_sole_voter(origin) {
             return;

@@ -71,7 +71,6 @@ pub(crate) struct LearnedAddresses {
 
 impl Raft {
     /// Returns the current address of voter `id`, if known.
-    #[doc(hidden)]
     #[must_use]
     pub fn voter_address(&self, id: NodeId) -> Option<&Endpoint> {
         let voter = self.voters().get(id)?;
@@ -88,14 +87,12 @@ impl Raft {
     }
 
     /// Returns the voter set with each voter's current address, where known.
-    #[doc(hidden)]
     #[must_use]
     pub fn voters_with_current_addresses(&self) -> VoterSet {
         self.with_current_addresses(self.voters().voters().to_vec())
     }
 
     /// Returns the replicas that could not be reached at their advertised addresses.
-    #[doc(hidden)]
     pub fn unreachable_addresses(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
         self.failed_claims()
             .map(|claim| (claim.replica.id, &claim.endpoint))
@@ -118,7 +115,6 @@ impl Raft {
 
     /// Returns whether an observer cannot become a voter because a probe has not reached it, or
     /// has not reached this leader, at the address that it advertises.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_promotion_blocked_by_address(&self, observer: ReplicaKey) -> bool {
         let mut failed = self.failed_claims();
@@ -230,7 +226,6 @@ impl Raft {
     }
 
     /// Returns whether the voter's endpoint is verified. If not, a leader starts to verify it.
-    #[doc(hidden)]
     pub fn check_address(&mut self, now: Instant, voter: &Voter) -> bool {
         let is_reached = self.is_address_verified(voter);
         let is_in_use = self.voter_address(voter.key.id) == Some(&voter.endpoint);

@@ -57,7 +57,6 @@ pub(crate) struct LivenessCheck {
 impl Raft {
     /// Reports a new client request for a voter change. Discards the liveness checks of earlier
     /// requests, so that only later responses count.
-    #[doc(hidden)]
     pub fn on_voter_change_requested(&mut self) {
         if let State::Leader(leader) = &mut self.state {
             leader
@@ -68,7 +67,6 @@ impl Raft {
 
     /// Lets a reassignment promote only the given nodes, until the next call. Access control uses
     /// this to hold back a node that another voter would refuse.
-    #[doc(hidden)]
     pub fn set_promotable_nodes(&mut self, cleared: Vec<NodeId>) {
         self.promotable_nodes = Some(cleared);
     }
@@ -80,7 +78,6 @@ impl Raft {
     }
 
     /// Returns the replicas whose responses the requested voter changes are waiting for.
-    #[doc(hidden)]
     #[must_use]
     pub fn replicas_blocking_voter_change(&self, now: Instant) -> Vec<NodeId> {
         let missing = self

@@ -32,7 +32,6 @@ const FIRST_PROBE_PEER_ID: NodeId = -1_000_000;
 const ADDRESS_HINTS_MAX: usize = 64;
 
 /// Returns whether a peer id is reserved for discovery probes.
-#[doc(hidden)]
 #[must_use]
 pub fn is_probe_peer_id(peer: NodeId) -> bool {
     peer <= FIRST_PROBE_PEER_ID
@@ -83,7 +82,6 @@ impl Raft {
 
     /// Records another node's hint that voter `id` is at `endpoint`. The next search probes that
     /// address too.
-    #[doc(hidden)]
     pub fn on_address_hint(&mut self, now: Instant, id: NodeId, endpoint: Endpoint) {
         // The hints of another quorum would keep a new node in contact with that quorum.
         if id == self.local_id() || !endpoint.is_known() || self.seeks_quorum_by_host_names() {

@@ -37,7 +37,6 @@ impl Raft {
     ///
     /// A node that spells its host differently knows that it has the voter's address only once the
     /// leader has called it there. Until that call is overdue, it assumes that it has.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaits_promotion(&self, now: Instant) -> bool {
         let (State::Follower(follower), Some(record)) = (&self.state, self.voters_record()) else {

@@ -23,19 +23,15 @@ use alloc::vec::Vec;
 pub(crate) const LOG_VERSION_DYNAMIC_VOTERS: u8 = 1;
 
 /// The log version that adds conditional appends, whose rejections are recorded in the log.
-#[doc(hidden)]
 pub const LOG_VERSION_CONDITIONAL_APPENDS: u8 = 2;
 
 /// The log version that stores users and ACL rules in the log.
-#[doc(hidden)]
 pub const LOG_VERSION_ACCESS_CONTROL: u8 = 3;
 
 /// The log version in which keys expire.
-#[doc(hidden)]
 pub const LOG_VERSION_EXPIRY: u8 = 4;
 
 /// The highest log version that this release reads.
-#[doc(hidden)]
 pub const LOG_VERSION_MAX: u8 = LOG_VERSION_EXPIRY;
 
 /// A bit that is set in a version above 3 if the log may store users and ACL rules.
@@ -43,11 +39,9 @@ pub const LOG_VERSION_MAX: u8 = LOG_VERSION_EXPIRY;
 /// A node that has stored version 3 no longer trusts its security files. A quorum can use a later
 /// version without having moved its users, so the version alone cannot say that. Versions are
 /// therefore joined with [`combine_log_versions`], and not compared as numbers.
-#[doc(hidden)]
 pub const LOG_ACCESS_CONTROL_FLAG: u8 = 0x40;
 
 /// Returns the version that a release must read to open a log of `version`, which may have a flag.
-#[doc(hidden)]
 #[must_use]
 pub fn log_version_number(version: u8) -> u8 {
     version & !LOG_ACCESS_CONTROL_FLAG
@@ -58,7 +52,6 @@ fn allows_access_records(version: u8) -> bool {
 }
 
 /// Returns the lowest log version that allows the records of both versions.
-#[doc(hidden)]
 #[must_use]
 pub fn combine_log_versions(first: u8, second: u8) -> u8 {
     let number = log_version_number(first).max(log_version_number(second));
@@ -129,7 +122,6 @@ impl Raft {
     ///
     /// # Errors
     /// Returns the reason why the version cannot be used yet.
-    #[doc(hidden)]
     pub fn prepare_log_version(
         &mut self,
         now: Instant,
@@ -146,7 +138,6 @@ impl Raft {
 
     /// Returns the live voters and observers of this leader that cannot read
     /// [log `version`](crate#log-version).
-    #[doc(hidden)]
     #[must_use]
     pub fn followers_below_log_version(&self, now: Instant, version: u8) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
@@ -168,7 +159,6 @@ impl Raft {
 
     /// Returns whether this replica leads, and every other voter has reported
     /// [`SenderMetadata::supports_retry_offset_lookup`] in its latest Fetch.
-    #[doc(hidden)]
     #[must_use]
     pub fn all_voters_support_retry_lookup(&self) -> bool {
         self.have_all_voters_reported(|stamp| stamp.supports_retry_offset_lookup)
@@ -176,7 +166,6 @@ impl Raft {
 
     /// Returns whether this replica leads, and every other voter has reported that it can read log
     /// `version`, in its latest Fetch or else in its vote for the bootstrap.
-    #[doc(hidden)]
     #[must_use]
     pub fn can_all_voters_read(&self, version: u8) -> bool {
         let State::Leader(leader) = &self.state else {
@@ -200,7 +189,6 @@ impl Raft {
 
     /// Returns whether the quorum may have moved its users and ACL rules into the log, even if the
     /// local log has no such records yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_have_access_records(&self) -> bool {
         allows_access_records(self.log_versions.stored_version)
@@ -208,7 +196,6 @@ impl Raft {
     }
 
     /// Sets the [log version](crate#log-version) that the records in the log require.
-    #[doc(hidden)]
     #[inline]
     pub fn set_required_log_version(&mut self, version: u8) {
         self.log_versions.version_required_by_records = version;

@@ -39,7 +39,6 @@ impl Raft {
     ///
     /// # Errors
     /// Returns why the upgrade is not possible now. Nothing is appended in that case.
-    #[doc(hidden)]
     pub fn upgrade_voters_skipping_silent(
         &mut self,
         now: Instant,

@@ -131,7 +131,6 @@ impl Raft {
 
     /// Returns whether this replica leads, and voter `id` is receiving a large response from it.
     /// Other requests to that voter may time out meanwhile, although it is alive.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_delivering_to(&self, now: Instant, id: NodeId) -> bool {
         let State::Leader(leader) = &self.state else {

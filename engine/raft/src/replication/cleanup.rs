@@ -6,7 +6,6 @@ use crate::raft::{Raft, State};
 use crate::types::{Instant, NodeId, Offset};
 use alloc::vec::Vec;
 
-#[doc(hidden)]
 impl Raft {
     /// Returns the retention and compaction progress that this follower's leader last reported.
     #[must_use]

@@ -25,7 +25,6 @@ use alloc::vec::Vec;
 
 /// A handle to a leadership [confirmation round](crate#confirmation-round). Only responses after
 /// the round's start count, and only within the same epoch.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfirmationRound {
     epoch: Epoch,
@@ -76,7 +75,6 @@ impl Progress {
 impl Raft {
     /// Starts a round that confirms this replica's leadership, or returns `None` if it is not the
     /// leader. The requests are sent by the end of the event loop iteration.
-    #[doc(hidden)]
     pub fn begin_confirmation_round(&mut self, now: Instant) -> Option<ConfirmationRound> {
         let epoch = self.epoch();
         let log_end = self.log.end();
@@ -100,7 +98,6 @@ impl Raft {
     ///
     /// If so, no later leader had committed anything when the round started. This leader's high
     /// watermark, once known, then covers every record acknowledged before the round.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_leadership_confirmed(&self, round: ConfirmationRound) -> bool {
         let voters = self.voters().voters().iter();
@@ -129,7 +126,6 @@ impl Raft {
 
     /// Sends BeginQuorumEpoch to an observer that does not fetch, if this replica is the leader.
     /// The observer cannot find the quorum itself once all nodes that it knew have been replaced.
-    #[doc(hidden)]
     pub fn announce_leader_to_observer(&mut self, now: Instant, observer: Peer, out: &mut Outputs) {
         let Peer { id, endpoint } = observer;
         if self.voters().get(id).is_some() || !self.election.is_durable() {

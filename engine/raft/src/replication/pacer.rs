@@ -17,7 +17,6 @@ const CLIENT_ACTIVITY_WINDOW_MS: u64 = 50;
 const BURST_BYTES: i64 = 1024 * 1024;
 
 /// A token bucket that limits the bytes of background work while clients are appending.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Pacer {
     bytes_per_s: u64,

@@ -30,7 +30,6 @@ const PLAUSIBLE_OFFSET_MAX: i64 = i64::MAX / 2;
 
 /// A wildcard epoch in a FetchSnapshot request. At position 0, it matches the newest snapshot that
 /// ends at or after the requested offset. At later positions, the end offset must match exactly.
-#[doc(hidden)]
 pub const ANY_EPOCH: Epoch = Epoch(-1);
 
 /// A complete snapshot on disk.
@@ -139,7 +138,6 @@ impl Raft {
 
     /// Returns whether damaged snapshots should be repaired. Always `true` unless the simulator
     /// injects a bug.
-    #[doc(hidden)]
     #[must_use]
     pub fn should_repair_snapshots(&self) -> bool {
         !self.is_mutant(Mutant::SnapshotNeverRepaired)
@@ -147,7 +145,6 @@ impl Raft {
 
     /// Makes a follower download a replacement for its damaged snapshot. The log is kept, so no
     /// acknowledged record is lost.
-    #[doc(hidden)]
     pub fn replace_damaged_snapshot(&mut self, now: Instant, out: &mut Outputs) {
         let any = OffsetAndEpoch::new(self.log.start(), ANY_EPOCH);
         if let State::Follower(follower) = &mut self.state
@@ -161,7 +158,6 @@ impl Raft {
 
     /// Returns the minimum end offset of a snapshot that a peer has requested and this replica has
     /// yet to create.
-    #[doc(hidden)]
     #[must_use]
     pub fn requested_snapshot_end(&self) -> Option<Offset> {
         let newest = self.newest_snapshot().map(|id| id.offset);

@@ -26,7 +26,6 @@ use crate::raft::{Raft, State};
 use crate::types::{Instant, NodeId};
 
 /// The relation of a replica's log to the log of its leader.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// The replica leads, or its log is a prefix of the log of a leader that responds. It may still
@@ -53,7 +52,6 @@ impl Standing {
 
 impl Raft {
     /// Returns the relation of this replica's log to the log of its leader.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn standing(&self, now: Instant) -> Standing {
@@ -75,7 +73,6 @@ impl Raft {
     }
 
     /// Returns whether the standing is [`Standing::Follows`].
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn follows_leader(&self, now: Instant) -> bool {
@@ -85,7 +82,6 @@ impl Raft {
     /// Returns a lower bound on the time for which this follower has lacked committed records, or
     /// `None` if it has never had them all. Unlike [`Raft::behind_ms`], it leaves out the time for
     /// which an idle leader holds a Fetch.
-    #[doc(hidden)]
     #[must_use]
     pub fn lag_ms(&self, now: Instant) -> Option<u64> {
         let held_ms = u64::from(self.config.fetch_max_wait_ms.unsigned_abs());
@@ -94,7 +90,6 @@ impl Raft {
 
     /// Returns whether this replica is an observer that has had no leader for longer than a fetch
     /// timeout. It holds no elections, so [`Raft::is_cut_off`] does not apply to it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_stranded_observer(&self, now: Instant) -> bool {
         !self.is_voter()
@@ -104,13 +99,11 @@ impl Raft {
 
     /// Sets whether readers wait for this replica to learn of commits. Its leader then sends it a
     /// new high watermark sooner.
-    #[doc(hidden)]
     pub fn set_has_readers(&mut self, has_readers: bool) {
         self.has_readers = has_readers && !matches!(self.state, State::Leader(_));
     }
 
     /// Returns whether the standing is [`Standing::Refused`], which does not depend on the time.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn is_refused(&self) -> bool {
@@ -119,7 +112,6 @@ impl Raft {
 
     /// Returns the leader to name to clients and operators. Unlike [`Raft::leader_info`], it names
     /// none while the standing is [`Standing::Refused`].
-    #[doc(hidden)]
     #[must_use]
     pub fn leader_for_clients(&self) -> LeaderInfo {
         let mut leader = self.leader_info();

@@ -352,7 +352,6 @@ impl Raft {
     ///
     /// Their Fetches are parked as if the log had not grown, and the first [`Raft::finish_turn`]
     /// after the hold answers them. The driver uses this to send several appends in one response.
-    #[doc(hidden)]
     pub fn set_withholding_records(&mut self, holds: bool) {
         if let State::Leader(leader) = &mut self.state {
             leader.is_withholding_records = holds;

@@ -17,7 +17,6 @@ use alloc::vec::Vec;
 const BEST_ROUND_TRIP_TTL_MS: u64 = 24 * 3_600_000;
 
 /// A part of a voter that is slow.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowPart {
     pub node: NodeId,

@@ -4,7 +4,6 @@ use crate::types::{Epoch, NodeId, Peer};
 use alloc::vec::Vec;
 
 /// A request that measures a round trip, and asks for the receiver's [`SpeedReport`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpeedProbe {
     pub sender: NodeId,
@@ -17,7 +16,6 @@ pub struct SpeedProbe {
 }
 
 /// A probe that the driver must send.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct OutgoingProbe {
     pub to: Peer,
@@ -29,7 +27,6 @@ pub struct OutgoingProbe {
 }
 
 /// The measurements of one voter over the last second or two.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpeedReport {
     pub node: NodeId,
@@ -52,7 +49,6 @@ pub struct SpeedReport {
 }
 
 /// The speed of a voter's own CPU and disk.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeSpeed {
     /// The mean time for which an event waits until the voter's loop runs.
@@ -65,7 +61,6 @@ pub struct NodeSpeed {
 }
 
 /// The round trips of a link.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoundTrip {
     /// The time that a message sent at a random moment can expect, with queues and lost packets.
@@ -75,7 +70,6 @@ pub struct RoundTrip {
 }
 
 /// How much of the CPU time that it can get a node uses.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CpuUsage {
     /// The time in which the raft loop ran, per mille of the time in which it ran or slept.
@@ -87,7 +81,6 @@ pub struct CpuUsage {
 }
 
 /// What only the driver can measure.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HostLoad {
     pub cpu: CpuUsage,
@@ -99,7 +92,6 @@ pub struct HostLoad {
 
 /// A test of whether a voter's links could carry the leader's traffic. For a few seconds, each
 /// other follower times probes whose responses have that many bytes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BurstTest {
     pub number: u64,
@@ -112,7 +104,6 @@ pub struct BurstTest {
 pub const BURST_BYTES_MAX: u32 = 4 << 20;
 
 /// A part of a voter that can be slow.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     Cpu,

@@ -57,7 +57,6 @@ pub(crate) struct SpeedState {
     operator_choice: Option<OperatorChoice>,
 }
 
-#[doc(hidden)]
 impl Raft {
     /// Starts to measure the voters. If `prefers_fastest` is not set, that serves only the
     /// diagnosis.

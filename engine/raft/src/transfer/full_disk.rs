@@ -41,7 +41,6 @@ impl Raft {
     ///
     /// The leader must not accept records then, because a voter that cannot store them can confirm
     /// neither reads nor a new leader.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_majority_out_of_disk_space(&self) -> bool {

@@ -22,7 +22,6 @@ const FETCH_TIMEOUTS_BETWEEN_TRANSFERS: u64 = 5;
 
 impl Raft {
     /// Reports whether this replica is building its key index.
-    #[doc(hidden)]
     pub fn set_building_key_index(&mut self, now: Instant, is_building: bool) {
         if is_building == self.is_building_key_index() {
             return;
@@ -39,7 +38,6 @@ impl Raft {
     }
 
     /// Returns whether this voter is building its key index while its leader is not.
-    #[doc(hidden)]
     #[must_use]
     pub fn lacks_key_index_that_leader_has(&self) -> bool {
         self.is_building_key_index()

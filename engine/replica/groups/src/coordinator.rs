@@ -86,7 +86,6 @@ impl<T> Coordinator<T> {
     }
 
     /// Restores the groups stored in the log. Their members' session timers start at `now`.
-    #[doc(hidden)]
     pub fn load_stored_groups(&mut self, now: Instant, stored: &GroupMembers) {
         for (name, members) in stored.iter() {
             self.update_group(name, |group| match Group::decode(now, members) {
@@ -100,7 +99,6 @@ impl<T> Coordinator<T> {
     /// value means that the group has no members.
     ///
     /// The caller must commit them before it sends any JoinGroup, SyncGroup or LeaveGroup response.
-    #[doc(hidden)]
     pub fn take_membership_changes(&mut self) -> BTreeMap<String, Vec<u8>> {
         std::mem::take(&mut self.membership_changes)
     }

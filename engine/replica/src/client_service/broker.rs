@@ -28,7 +28,6 @@ pub struct NodeDescription {
 }
 
 /// The settings of a [`ClientService`](super::ClientService).
-#[doc(hidden)]
 pub struct ServiceOptions {
     /// The validation rules for produced batches.
     pub batch_rules: BatchRules,

@@ -11,7 +11,6 @@ const READER_IDLE_MS: u64 = 5_000;
 const UNREPORTED_WAITS_MAX: usize = 1024;
 
 /// Statistics of the consumers that fetch from a node.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct ReaderStats {
     /// The connections that have fetched recently, each with the time until which it counts.

@@ -32,7 +32,6 @@ pub(super) struct WriteGroupHold {
     has_endless_hold_bug: bool,
 }
 
-#[doc(hidden)]
 impl Member {
     /// Allows the member to hold write groups while it leads.
     pub fn enable_write_group_hold(&mut self) {

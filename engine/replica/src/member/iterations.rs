@@ -28,7 +28,6 @@ impl Member {
     /// traffic arrived. Returns `true` for a full iteration.
     ///
     /// Call [`Self::schedule_next_iteration`] after executing the resulting work.
-    #[doc(hidden)]
     #[inline]
     pub fn end_loop_iteration(&mut self, now: Now) -> bool {
         self.update_write_hold(now.instant);
@@ -54,7 +53,6 @@ impl Member {
 
     /// Returns when the next iteration is due. Use this instead of [`Self::next_deadline`] after
     /// [`Self::end_loop_iteration`].
-    #[doc(hidden)]
     #[inline]
     pub fn schedule_next_iteration(&mut self) -> Option<Instant> {
         let full_at = Some(self.iteration_schedule.next_full_iteration_at);

@@ -147,7 +147,6 @@ impl<R> CatchUpThrottle<R> {
 
 impl Replica {
     /// Reports how long the write and the fsync of a group took.
-    #[doc(hidden)]
     #[inline]
     pub fn record_flush_duration(&mut self, nanos: u64) {
         self.catch_up.record_flush_duration(nanos);

@@ -4,7 +4,6 @@
 //! They take effect only with the `mutants` feature, which only the simulator enables.
 
 /// A deliberate bug in retention, compaction, reads or renewals, for mutation testing.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum InjectedCleanupBug {
@@ -27,7 +26,6 @@ pub enum InjectedCleanupBug {
 #[cfg(feature = "mutants")]
 impl super::Replica {
     /// Enables a deliberate cleanup bug for mutation testing.
-    #[doc(hidden)]
     pub fn inject_cleanup_bug(&mut self, mutant: InjectedCleanupBug) {
         self.cleaner.injected_bug = Some(mutant);
     }

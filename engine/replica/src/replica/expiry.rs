@@ -26,7 +26,6 @@ const MEMORY_BYTES_PER_ALLOWED_KEY: u64 = 64;
 const MEMORY_BYTES_MIN: u64 = 1 << 20;
 
 /// What this process has done as a leader, for monitoring.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ExpiryCounts {
     pub expired_keys: u64,

@@ -11,13 +11,11 @@ use quorate_raft::{
 
 impl Replica {
     /// See [`Raft::set_withholding_records`](quorate_raft::Raft::set_withholding_records).
-    #[doc(hidden)]
     pub fn set_withholding_records(&mut self, holds: bool) {
         self.raft.set_withholding_records(holds);
     }
 
     /// See [`Raft::set_has_readers`](quorate_raft::Raft::set_has_readers).
-    #[doc(hidden)]
     pub fn set_has_readers(&mut self, has_readers: bool) {
         self.raft.set_has_readers(has_readers);
     }

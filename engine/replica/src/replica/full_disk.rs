@@ -23,7 +23,6 @@ pub(super) struct ElectionStateWrite {
 
 impl Replica {
     /// Sets whether this replica may be the leader. See [`quorate_raft::Raft::set_may_lead`].
-    #[doc(hidden)]
     pub fn set_may_lead(&mut self, now: Now, may_lead: bool) {
         self.raft.set_may_lead(may_lead);
         self.raft.on_tick(now.instant, &mut self.raft_outputs);

@@ -14,7 +14,6 @@ use quorate_storage::{GroupMembers, GroupOffsets};
 const GROUP_QUOTA_BYTES_MIN: u64 = 1 << 20;
 
 /// Consumer group offsets and storage usage, for monitoring.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerGroupReport {
     /// The committed offset of each group.
@@ -121,7 +120,6 @@ impl Replica {
     }
 
     /// Returns consumer group offsets and storage usage, for monitoring.
-    #[doc(hidden)]
     #[must_use]
     pub fn consumer_group_report(&self, now: Now) -> ConsumerGroupReport {
         let states = self.derived.replay.state();

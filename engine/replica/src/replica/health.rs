@@ -5,11 +5,9 @@ use quorate_raft::{Instant, Offset, Role};
 use std::fmt;
 
 /// Maximum lag behind the leader's high watermark at which a follower counts as caught up.
-#[doc(hidden)]
 pub const CAUGHT_UP_LAG_MAX_MS: u64 = 10_000;
 
 /// Time without flush progress after which the disk counts as stalled.
-#[doc(hidden)]
 pub const DISK_STALL_THRESHOLD_MS: u64 = 2_000;
 
 /// The health of a node and its quorum.
@@ -64,7 +62,6 @@ pub enum Fault {
 
 impl Health {
     /// Marks the node as not up to date, and sets `fault` unless another fault is already set.
-    #[doc(hidden)]
     pub fn mark_out_of_date(&mut self, fault: Fault) {
         self.fault.get_or_insert(fault);
         self.is_current = false;
@@ -73,7 +70,6 @@ impl Health {
 
 impl Fault {
     /// Returns whether this fault is a full or stalled local disk.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_disk_fault(self) -> bool {
         matches!(self, Self::DiskFull | Self::DiskStalled)
@@ -121,7 +117,6 @@ impl fmt::Display for Fault {
 
 /// The observations from which a node's faults follow. [`Health`] and `/readyz` both judge a node
 /// through [`HealthIndicators::faults`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct HealthIndicators {
     pub is_leader: bool,
@@ -168,7 +163,6 @@ impl HealthIndicators {
 }
 
 /// Tracks replication lag and flush progress over time, for health checks.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct HealthMonitor {
     /// The latest time at which the replica is known to have been caught up with its leader.

@@ -4,7 +4,6 @@ use super::Replica;
 use crate::now::Now;
 use quorate_raft::{HistoryWrite, Introduction, Request, RequestToken, SenderMetadata};
 
-#[doc(hidden)]
 impl Replica {
     /// Handles a peer's request. `sender` identifies the peer process and `stamp` its log history,
     /// if it supplied them.

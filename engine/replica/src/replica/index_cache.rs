@@ -98,7 +98,6 @@ impl IndexCache {
 
 impl Replica {
     /// Returns the number of times that this process has loaded a saved key index.
-    #[doc(hidden)]
     #[must_use]
     pub fn key_index_load_count(&self) -> u64 {
         self.index_cache.load_count

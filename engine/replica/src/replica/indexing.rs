@@ -30,7 +30,6 @@ pub(crate) struct KeyState {
 }
 
 /// Key index statistics, for monitoring.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeyIndexStats {
     pub key_count: usize,
@@ -93,7 +92,6 @@ impl Replica {
     }
 
     /// Returns the offset of the value that `key` has at the high watermark, if the index can tell.
-    #[doc(hidden)]
     #[must_use]
     pub fn committed_key_offset(&self, key: &[u8]) -> Option<Option<Offset>> {
         let state = self.key_state(Some(self.derived.key_indexer.hasher.hash(key)))?;
@@ -111,7 +109,6 @@ impl Replica {
     }
 
     /// Returns key index statistics, or `None` if key conditions are disabled.
-    #[doc(hidden)]
     #[must_use]
     pub fn key_index_stats(&self) -> Option<KeyIndexStats> {
         let index = self.derived.key_indexer.index.as_ref()?;

@@ -14,7 +14,6 @@ use std::sync::Arc;
 
 /// The status of a node's state machine, for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct StateMachineReport {
     pub name: &'static str,
     pub version: u16,
@@ -40,7 +39,6 @@ pub(crate) struct AttachedStateMachine {
     pub(super) completed_reads: Vec<(ReadId, Result<Bytes, ErrorCode>)>,
 }
 
-#[doc(hidden)]
 impl Replica {
     /// Registers a state machine. From then on, producers may append only records that `admits`
     /// accepts.
@@ -85,7 +83,6 @@ impl Replica {
     }
 
     /// Resigns if this replica leads, so that a new epoch begins.
-    #[doc(hidden)]
     pub fn end_own_epoch(&mut self, now: Now, reason: &'static str) {
         self.raft
             .end_own_epoch(now.instant, reason, &mut self.raft_outputs);

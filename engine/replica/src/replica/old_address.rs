@@ -19,7 +19,6 @@
 use quorate_raft::{Endpoint, Introduction, ReplicaKey, VoterSet};
 
 /// What a starting node knows about its addresses, from its directory and its configuration.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct StartingNode<'a> {
     pub replica: ReplicaKey,
@@ -36,7 +35,6 @@ pub struct StartingNode<'a> {
 }
 
 /// The addresses at which a node at a new address looks for its original.
-#[doc(hidden)]
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OldAddresses {
     /// The addresses that the node has had.

@@ -10,7 +10,6 @@ use std::path::Path;
 
 /// The settings of a replica.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct ReplicaOptions {
     /// Size limit for the in-memory cache of the most recent batches.
     pub tail_bytes_max: usize,
@@ -58,7 +57,6 @@ impl Default for ReplicaOptions {
 }
 
 /// The log state that recovery found on disk.
-#[doc(hidden)]
 pub struct StoredLog {
     /// The index of the log's segments.
     pub index: SegmentIndex,
@@ -74,7 +72,6 @@ pub struct StoredLog {
 }
 
 /// The files beside the log that only spare a restarted node some work.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct StoredCaches {
     pub(super) key_index: Option<KeyIndexFile>,

@@ -24,7 +24,6 @@ const ALARM_PERCENT: u64 = 90;
 
 /// Returns the segment size to use under the quota `max`. Only whole inactive segments can be
 /// removed, so each must be a small fraction of the quota.
-#[doc(hidden)]
 #[must_use]
 pub fn segment_bytes_for_quota(max: Option<u64>, configured: u64) -> u64 {
     const SEGMENT_BYTES_MIN: u64 = 64 * 1024;
@@ -86,7 +85,6 @@ impl Replica {
     }
 
     /// Returns the size of all batches on disk, including consumer group records.
-    #[doc(hidden)]
     #[must_use]
     pub fn batch_bytes_on_disk(&self) -> u64 {
         self.segment_index.bytes()

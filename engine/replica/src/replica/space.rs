@@ -34,7 +34,6 @@ const SNAPSHOT_BACKOFF_INITIAL_MS: u64 = 1_000;
 const SNAPSHOT_BACKOFF_MAX_MS: u64 = 8_000;
 
 /// Statistics about failed attempts to create a snapshot.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SnapshotFailures {
@@ -110,14 +109,12 @@ impl DiskSpace {
 
 impl Replica {
     /// Returns statistics about failed attempts to create a snapshot.
-    #[doc(hidden)]
     #[must_use]
     pub fn snapshot_failures(&self) -> &SnapshotFailures {
         &self.disk_space.snapshot_failures
     }
 
     /// Returns the disk space reserved for the next snapshot, in bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn reserved_snapshot_bytes(&self) -> u64 {
         self.disk_space.reserved_bytes

@@ -7,7 +7,6 @@ use super::Replica;
 use crate::now::Now;
 use quorate_raft::{HostLoad, Instant, OutgoingProbe, SpeedProbe, SpeedReport};
 
-#[doc(hidden)]
 impl Replica {
     /// See [`Raft::start_measuring_speed`](quorate_raft::Raft::start_measuring_speed).
     pub fn start_measuring_speed(&mut self, now: Now, prefers_fastest: bool) {

@@ -39,7 +39,6 @@ pub fn voters_record(listener: &str, set: &LoggedSet) -> Option<VotersRecord> {
 
 impl Replica {
     /// Replaces the proposed cluster id with the one that the quorum has agreed on.
-    #[doc(hidden)]
     pub fn adopt_cluster_id(&mut self, id: &str) {
         self.derived.voters.cluster_id = Some(id.to_owned());
     }
@@ -59,14 +58,12 @@ impl Replica {
 
     /// Notes that a client has requested a reconfiguration. See
     /// [`Raft::on_voter_change_requested`](quorate_raft::Raft::on_voter_change_requested).
-    #[doc(hidden)]
     pub fn on_reconfiguration_requested(&mut self) {
         self.raft.on_voter_change_requested();
     }
 
     /// Announces this leader to an observer. See
     /// [`Raft::announce_leader_to_observer`](quorate_raft::Raft::announce_leader_to_observer).
-    #[doc(hidden)]
     pub fn announce_leader_to_observer(&mut self, now: Now, observer: quorate_raft::Peer) {
         self.raft
             .announce_leader_to_observer(now.instant, observer, &mut self.raft_outputs);
@@ -200,7 +197,6 @@ impl Replica {
     }
 
     /// Passes the Raft core another node's hint that voter `id` is at `endpoint`.
-    #[doc(hidden)]
     pub fn on_address_hint(&mut self, now: Now, id: NodeId, endpoint: Endpoint) {
         self.raft.on_address_hint(now.instant, id, endpoint);
     }

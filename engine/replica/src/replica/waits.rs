@@ -12,13 +12,11 @@ const QUORUM_ALREADY_RESTORED_MESSAGE: &str = "this directory has only a backup,
     aside, and restore again";
 
 /// The cause that a node reports while it and its leader refuse each other.
-#[doc(hidden)]
 pub const REFUSED_MESSAGE: &str = "this node does not follow the log of its last leader, because \
     one of them refuses the other. See the log output of both for the cause";
 
 impl Replica {
     /// Returns why a node with a new directory has no quorum yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn bootstrap_wait_reason(&self, now: Instant) -> Option<String> {
         let raft = &self.raft;
@@ -73,7 +71,6 @@ impl Replica {
 
     /// Returns the unreachable voters if they leave this node without a majority. A node that has
     /// no quorum yet has lost nothing, and [`Self::bootstrap_wait_reason`] explains its state.
-    #[doc(hidden)]
     #[must_use]
     pub fn diagnose_lost_majority(
         &self,
@@ -86,7 +83,6 @@ impl Replica {
 
     /// Returns what keeps this node itself from electing or following a leader. Faults of its peers
     /// are in the node's list of problems instead.
-    #[doc(hidden)]
     #[must_use]
     pub fn election_blocked_reason(&self, now: Instant) -> Option<String> {
         if self.election_write_retry_at().is_some() {

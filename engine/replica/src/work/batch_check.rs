@@ -60,7 +60,6 @@ pub(crate) enum BatchJobKind {
 impl BatchCheck {
     /// Returns whether this is a filter job for a reader. Such jobs must not delay the validation
     /// of appends.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_consumer_filter_job(&self) -> bool {
         matches!(self.kind, BatchJobKind::Filter { .. })

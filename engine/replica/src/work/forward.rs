@@ -15,13 +15,10 @@ const DESCRIBE_TIMEOUT_MS: u64 = 1_400;
 pub struct Forward {
     /// The id that the driver must pass back with the response.
     pub id: u64,
-    #[doc(hidden)]
     pub leader: Peer,
-    #[doc(hidden)]
     pub request: ApiRequest,
 }
 
-#[doc(hidden)]
 impl Forward {
     /// Addresses `request` to the leader, or returns `None` if the leader or its endpoint is
     /// unknown.

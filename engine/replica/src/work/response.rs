@@ -54,7 +54,6 @@ impl Answer {
     }
 
     /// Delivers the reply without consuming it, so that the caller can reuse its buffers.
-    #[doc(hidden)]
     pub fn deliver_by_ref(&self, connections: &mut ConnectionSet) {
         match &self.reply {
             Reply::Response(response) => connections.respond(self.origin, response),

@@ -40,7 +40,6 @@ impl Voters {
     /// Describes a quorum for a test. Its nodes run `quorate start`, have ids from 1, and wait for
     /// a share of the machine. Failure detection is off, unless there is only one voter, which no
     /// other node could replace.
-    #[doc(hidden)]
     #[must_use]
     pub fn servers(voters: u16) -> VotersBuilder {
         let mut builder = Self::of(voters).among_few();
@@ -113,7 +112,6 @@ pub struct VotersBuilder {
 
 impl VotersBuilder {
     /// Uses `quorate format`, `quorate server` and fixed voters instead of `quorate start`.
-    #[doc(hidden)]
     #[must_use]
     pub fn preformatted_static_voters(mut self) -> Self {
         self.startup_mode = StartupMode::Formatted;
@@ -121,7 +119,6 @@ impl VotersBuilder {
     }
 
     /// Chooses how the nodes detect failures. An explicit [`Self::setting`] takes precedence.
-    #[doc(hidden)]
     #[must_use]
     pub fn failure_detection(mut self, detection: FailureDetection) -> Self {
         self.failure_detection = detection;

@@ -61,7 +61,6 @@ impl<K: Default> Cluster<K> {
     ///
     /// # Errors
     /// Returns an error if the directory cannot be created or no ports are free.
-    #[doc(hidden)]
     pub fn new(parent: impl AsRef<Path>, log_prefix: &'static str) -> Result<Self, Box<dyn Error>> {
         Self::temporary(parent.as_ref(), log_prefix, Some(MachineLock::acquire()?))
     }
@@ -70,7 +69,6 @@ impl<K: Default> Cluster<K> {
     ///
     /// # Errors
     /// Returns an error if the directory cannot be created or no ports are free.
-    #[doc(hidden)]
     pub fn temporary(
         parent: &Path,
         log_prefix: &'static str,
@@ -107,14 +105,12 @@ impl<K: Default> Cluster<K> {
 
 impl<K> Cluster<K> {
     /// Returns the directory that holds the logs, and usually the data of the nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
     /// Returns the first port of the cluster's [`PortBlock`].
-    #[doc(hidden)]
     #[must_use]
     pub fn base_port(&self) -> u16 {
         self.ports.base()
@@ -133,7 +129,6 @@ impl<K> Cluster<K> {
     ///
     /// # Errors
     /// Returns an error if the log cannot be opened or the command cannot be started.
-    #[doc(hidden)]
     pub fn spawn(&mut self, id: NodeId, command: &mut Command) -> io::Result<()> {
         self.kill_if_running(id);
         let log = open_log(&self.messages(id))?;
@@ -152,7 +147,6 @@ impl<K> Cluster<K> {
     ///
     /// # Errors
     /// Returns an error if the log cannot be opened or the command cannot be started.
-    #[doc(hidden)]
     pub fn spawn_helper_process(&self, name: &str, command: &mut Command) -> io::Result<Process> {
         let log = open_log(&self.directory.join(format!("{name}.log")))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?);
@@ -160,14 +154,12 @@ impl<K> Cluster<K> {
     }
 
     /// Returns whether a node has ever been started in this cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn was_started(&self, id: NodeId) -> bool {
         self.log_sizes_at_last_start.contains_key(&id)
     }
 
     /// Returns the ids of the nodes that have a process, in ascending order.
-    #[doc(hidden)]
     #[must_use]
     pub fn running(&self) -> Vec<NodeId> {
         self.processes.keys().copied().collect()
@@ -180,14 +172,12 @@ impl<K> Cluster<K> {
     }
 
     /// Returns the process of a node, which gives access to its pipes.
-    #[doc(hidden)]
     pub fn process_mut(&mut self, id: NodeId) -> Option<&mut Process> {
         self.processes.get_mut(&id)
     }
 
     /// Waits until a node has written the state files and the log lines that it has queued. Returns
     /// at once if the node is down or paused.
-    #[doc(hidden)]
     pub fn wait_for_queued_writes(&self, id: NodeId) {
         if let Some(pid) = self.process(id) {
             barrier::wait_for_state_file_writes(pid);
@@ -248,7 +238,6 @@ impl<K> Cluster<K> {
     }
 
     /// Kills and reaps the process of a node. Unlike [`Self::kill`], it accepts a stopped node.
-    #[doc(hidden)]
     pub fn kill_if_running(&mut self, id: NodeId) {
         if self.processes.remove(&id).is_some()
             && let Some(network) = &self.network
@@ -334,7 +323,6 @@ impl<K> Cluster<K> {
     ///
     /// # Errors
     /// Returns an error with the tail of every log if a node exits or the wait times out.
-    #[doc(hidden)]
     pub fn wait_for<T>(
         &self,
         what: &str,

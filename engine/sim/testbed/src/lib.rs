@@ -10,12 +10,10 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods)] // the harness waits for real processes
 
-#[doc(hidden)]
 pub mod archives;
 mod builder;
 mod cluster;
 mod conversation;
-#[doc(hidden)]
 pub mod loop_device;
 mod machine;
 mod minio;
@@ -29,7 +27,6 @@ mod wait;
 
 pub use builder::{CLUSTER_ID, Layout, VotersBuilder};
 pub use cluster::Cluster;
-#[doc(hidden)]
 pub use cluster::{
     barrier::{has_finished_bootstrap, wait_for_queued_log_lines},
     logs::capture_embedded_logs,
@@ -37,17 +34,12 @@ pub use cluster::{
 };
 pub use conversation::Witness;
 pub use machine::{MachineLock, PortBlock, free_base_port, needs_file_system_override};
-#[doc(hidden)]
 pub use minio::Minio;
-#[doc(hidden)]
 pub use model_disk::{DiskIoCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};
 pub use program::own_quorate;
-#[doc(hidden)]
 pub use timeouts::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
 // Release 0.5.0 has this name.
-#[doc(hidden)]
 pub use voters::ServerSetup as Servers;
 pub use voters::{ServerSetup, TOPIC, Voters};
-#[doc(hidden)]
 pub use wait::{WAIT_TIMEOUT, poll_until, wait_for};

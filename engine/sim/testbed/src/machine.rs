@@ -177,7 +177,6 @@ pub fn free_base_port(voters: u16) -> Result<u16, Box<dyn Error>> {
 
 /// Returns whether a node in `dir` may need `log.dirs.any.file.system`. The key is set only when
 /// needed, because older releases reject it.
-#[doc(hidden)]
 #[must_use]
 pub fn needs_file_system_override(dir: &Path) -> bool {
     !matches!(

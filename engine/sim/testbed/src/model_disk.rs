@@ -148,7 +148,6 @@ impl ModelDisk {
     }
 
     /// Touches the memory for `bytes` of future writes, so that they cause no page faults.
-    #[doc(hidden)]
     pub fn reserve_memory(&self, bytes: usize) {
         // The lock is taken for each chunk, so that the disk keeps serving requests.
         let contents = || self.device.lock_contents();

@@ -174,7 +174,6 @@ impl Network {
     ///
     /// # Errors
     /// Returns an error if no port is free.
-    #[doc(hidden)]
     pub fn delayed_port(target: u16, delay: Duration) -> io::Result<u16> {
         let network = Self::default();
         network.set_way(
@@ -209,7 +208,6 @@ impl Network {
     }
 
     /// Delays the traffic between `voter` and `others` by half of `round_trip` in each direction.
-    #[doc(hidden)]
     pub fn set_round_trip(
         &self,
         voter: NodeId,

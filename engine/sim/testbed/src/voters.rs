@@ -220,7 +220,6 @@ impl Voters {
     }
 
     /// Returns the command that the next [`Self::start`] of a node would run.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_command(&self, id: NodeId) -> Command {
         let config = self.config(id);
@@ -248,7 +247,6 @@ impl Voters {
     ///
     /// # Panics
     /// Panics if no node has finished bootstrap or has been formatted with an id.
-    #[doc(hidden)]
     #[must_use]
     pub fn cluster_id(&self) -> String {
         let stored = self
@@ -258,7 +256,6 @@ impl Voters {
     }
 
     /// Calls [`Self::set_node_binary`], under the name that release 0.5.0 has.
-    #[doc(hidden)]
     pub fn set_program(&mut self, id: NodeId, program: &Path) {
         self.set_node_binary(id, program);
     }
@@ -298,7 +295,6 @@ impl Voters {
     ///
     /// # Errors
     /// Returns an error with the tail of every log if a node exits or the wait times out.
-    #[doc(hidden)]
     pub fn wait_for_bootstrap(&self) -> Result<(), Box<dyn Error>> {
         for id in self.running() {
             let log_dir = self.log_dir(id);

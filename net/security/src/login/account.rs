@@ -150,14 +150,12 @@ impl ClientLogin {
     /// Moves password hashing to a worker thread, for use on an event loop. SCRAM logins fail until
     /// the hash is cached, so the caller must retry.
     #[cfg(feature = "node")]
-    #[doc(hidden)]
     pub fn with_background_hashing(mut self) -> Self {
         self.is_on_event_loop = true;
         self
     }
 
     /// Returns whether the login failed only because the password hash was not cached yet.
-    #[doc(hidden)]
     pub fn is_password_hash_pending(&self) -> bool {
         self.is_password_hash_pending
     }

@@ -37,7 +37,6 @@ pub enum Verdict {
 }
 
 /// A background job that must finish before a [`Verdict::Answer`] is sent.
-#[doc(hidden)]
 pub enum PendingJob {
     /// A file update. The prepared response is sent only if the write succeeds.
     Change(PendingFileWrite),
@@ -99,7 +98,6 @@ impl ConnectionSecurity {
     }
 
     /// Decides whether to serve a request, respond to it directly, or close the connection.
-    #[doc(hidden)]
     pub fn authorize(
         &mut self,
         now: Instant,
@@ -119,7 +117,6 @@ impl ConnectionSecurity {
     ///
     /// # Errors
     /// Fails if the connection must be closed.
-    #[doc(hidden)]
     pub fn revalidate(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
         match &mut self.session {
             Some(known) if self.channel.is_open() => {
@@ -133,7 +130,6 @@ impl ConnectionSecurity {
     ///
     /// Always returns `false` during a TLS handshake, because a handshake keeps the trust store
     /// that it started with.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_revalidation(&self) -> bool {
         let is_behind = |known: &Session| {
@@ -143,7 +139,6 @@ impl ConnectionSecurity {
     }
 
     /// Returns the connection's listener and permissions as of the last check.
-    #[doc(hidden)]
     #[must_use]
     pub fn access(&self) -> ConnectionAccess {
         self.session
@@ -158,14 +153,12 @@ impl ConnectionSecurity {
     }
 
     /// Returns whether the peer is authorized to identify itself as a node.
-    #[doc(hidden)]
     #[must_use]
     pub fn speaks_for_node(&self) -> bool {
         self.session.as_deref().is_none_or(Session::may_act_as_node)
     }
 
     /// Returns the client identity to attach to a request that is forwarded to the leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn forwarded_identity(&self) -> Option<RequestSender> {
         let known = self.session.as_ref().filter(|known| known.is_client())?;
@@ -180,7 +173,6 @@ impl ConnectionSecurity {
 
     /// Returns whether this client now lacks the READ permission on the topic. The permission may
     /// have been revoked while the client's Fetch was waiting.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_lost_read(&self) -> bool {
         self.session.as_ref().is_some_and(|known| {
@@ -196,7 +188,6 @@ impl ConnectionSecurity {
     }
 
     /// Returns `list` without the groups that the client may not describe.
-    #[doc(hidden)]
     #[must_use]
     pub fn visible_groups(&self, list: &ListGroupsResponse) -> ApiResponse {
         let mut list = list.clone();
@@ -212,7 +203,6 @@ impl ConnectionSecurity {
 
     /// Reduces a denied request to the consumer groups that the client may use, if there are any.
     /// The request may then be served. Returns the refusal of the other groups.
-    #[doc(hidden)]
     pub fn remove_denied_groups(
         &self,
         now: Instant,
@@ -238,7 +228,6 @@ impl ConnectionSecurity {
     ///
     /// Such a backup would silently omit the users and ACL rules stored in the log. Returns `None`
     /// if the log does not store them.
-    #[doc(hidden)]
     #[must_use]
     pub fn reject_legacy_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
         let known = (self.session.as_ref())
@@ -254,7 +243,6 @@ impl ConnectionSecurity {
 
     /// Returns [`Guard::client_rejection_notice`](super::guard::Guard::client_rejection_notice) of
     /// the node.
-    #[doc(hidden)]
     #[must_use]
     pub fn client_rejection_notice(&self) -> Option<&'static str> {
         self.gate()?.guard.client_rejection_notice()
@@ -265,12 +253,10 @@ impl ConnectionSecurity {
     }
 
     /// Takes the background job that the last [`Verdict::Answer`] must wait for.
-    #[doc(hidden)]
     pub fn take_pending_job(&mut self) -> Option<PendingJob> {
         self.session.as_mut()?.pending_job.take()
     }
 
-    #[doc(hidden)]
     pub fn on_login_failed(&self) {
         if let Some(known) = &self.session {
             known.listener_security.guard.on_login_failed();

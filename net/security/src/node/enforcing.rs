@@ -13,7 +13,6 @@ use std::{fs, io};
 
 impl Guard {
     /// Returns flags for the kinds of access control that this node enforces, for a backup.
-    #[doc(hidden)]
     #[must_use]
     pub fn access_control_flags(&self) -> i8 {
         AccessControlLevel::from_settings(&self.settings)
@@ -30,7 +29,6 @@ impl Guard {
     ///
     /// # Errors
     /// Fails if the node lacks logins or an authorizer that the log needs.
-    #[doc(hidden)]
     pub fn begin_enforcing_access_control(
         &self,
         tables: Option<&AccessTables>,
@@ -101,7 +99,6 @@ impl Guard {
     ///
     /// # Errors
     /// Returns the error with which a start with unchanged settings would fail.
-    #[doc(hidden)]
     pub fn check_restart_would_succeed(&self) -> Result<(), SecurityError> {
         let Some(dir) = &self.data_dir else {
             return Ok(());
@@ -150,7 +147,6 @@ impl Guard {
     /// # Errors
     /// Fails if the log has access control, and this node has none. Also fails if a voter requires
     /// more authentication.
-    #[doc(hidden)]
     pub fn check_can_enforce_tables(
         &self,
         tables: Option<&AccessTables>,

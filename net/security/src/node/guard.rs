@@ -81,10 +81,8 @@ pub(super) type QueuedFileChange = (Change, SyncSender<Result<(), SecurityError>
 /// A node's TLS, authentication and authorization state, shared by all event loops.
 pub struct Guard {
     pub(super) settings: NodeSettings,
-    #[doc(hidden)]
     pub authorizer_checksum: i64,
     /// Whether a previous run of this node recorded that users and ACL rules are stored in the log.
-    #[doc(hidden)]
     pub was_migrated_at_startup: bool,
     pub(super) loaded_config: ArcSwap<LoadedSecurityConfig>,
     /// The settings for connecting to peers. A reload updates the certificates of all clones.
@@ -111,7 +109,6 @@ impl Guard {
     ///
     /// # Errors
     /// Fails if a setting or file is invalid, or if the ACL rules deny this node CLUSTER_ACTION.
-    #[doc(hidden)]
     pub fn load(
         settings: NodeSettings,
         problem_registry: Problems,
@@ -182,7 +179,6 @@ impl Guard {
 
     /// Sets whether the node has only the users and ACL rules of a tentative restore. It accepts no
     /// client connection meanwhile, because a living quorum may have revoked them long ago.
-    #[doc(hidden)]
     pub fn set_unconfirmed_restore(&self, are_tentative: bool) {
         self.has_unconfirmed_restore
             .store(are_tentative, Ordering::Release);
@@ -212,7 +208,6 @@ impl Guard {
         gates.collect()
     }
 
-    #[doc(hidden)]
     pub fn loaded_config(&self) -> Arc<LoadedSecurityConfig> {
         self.loaded_config.load_full()
     }
@@ -224,7 +219,6 @@ impl Guard {
 
     /// Reloads the certificates, users and ACL rules from their files, and returns any errors. If
     /// one of the three fails to load, its previous version stays in use.
-    #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
         let voter_identities = &self.voter_identities();
         let view = self.log_access_view.load_full();
@@ -250,7 +244,6 @@ impl Guard {
     }
 
     /// Returns why a security file is not in effect: it is invalid, or it disagrees with the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn security_file_error(&self) -> Option<String> {
         self.reload_error()
@@ -277,7 +270,6 @@ impl Guard {
     }
 
     /// Returns an error message if a listener's certificate has expired.
-    #[doc(hidden)]
     #[must_use]
     pub fn expired_certificate_error(&self) -> Option<String> {
         let state = self.loaded_config();
@@ -304,7 +296,6 @@ impl Guard {
     }
 
     /// Rejects a credential change that would prevent nodes from authenticating to each other.
-    #[doc(hidden)]
     pub fn check_change_keeps_peer_logins(&self, change: &UserChange) -> Result<(), SecurityError> {
         (self.loaded_config()).check_change_keeps_peer_logins(
             &self.settings,
@@ -360,7 +351,6 @@ impl Guard {
         self.update_lockout_status(&mut seen);
     }
 
-    #[doc(hidden)]
     pub fn record_peer_identity(&self, node: NodeId, principal: &Principal, host: IpAddr) {
         self.peer_and_file_status()
             .peer_identities
@@ -386,7 +376,6 @@ impl Guard {
     }
 
     /// Records the checksums and listeners from a peer's DescribeCluster response.
-    #[doc(hidden)]
     pub fn on_describe_cluster_response(
         &self,
         now: Instant,
@@ -436,7 +425,6 @@ impl Guard {
 
     /// Returns whether `voter` last reported the same security files and authorizer settings as
     /// this node has now, or `None` if it has reported none.
-    #[doc(hidden)]
     #[must_use]
     pub fn voter_has_same_settings(&self, voter: NodeId) -> Option<bool> {
         let (files, authorizer) = *self
@@ -463,7 +451,6 @@ impl Guard {
     /// Compares a peer's security configuration with this node's, and reports a problem if they
     /// keep differing. One checksum covers the users and ACL files, and the other the authorizer
     /// settings.
-    #[doc(hidden)]
     pub fn compare_both(
         &self,
         now: Instant,
@@ -505,7 +492,6 @@ impl Guard {
 /// A handle to the security configuration of one listener.
 #[derive(Clone)]
 pub struct Gate {
-    #[doc(hidden)]
     pub guard: Arc<Guard>,
     pub(super) listener_index: usize,
 }

@@ -7,7 +7,6 @@ pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// A client's identity, in the form `User:NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Principal {
     pub name: String,
     /// The name that release 0.2.0 gave to the same certificate, if it differs. Rules may use both.
@@ -16,7 +15,6 @@ pub struct Principal {
 
 impl Principal {
     /// Creates a principal from a user name without the `User:` prefix.
-    #[doc(hidden)]
     pub fn from_user_name(name: &str) -> Self {
         Self {
             name: format!("User:{name}"),

@@ -27,7 +27,6 @@ const ITERATIONS_PER_FILE_POLL: u32 = 10;
 const QUEUED_CHANGES_MAX: usize = 64;
 
 /// A handle that receives the result of a file change once it is written and in effect.
-#[doc(hidden)]
 pub struct PendingFileWrite(Mutex<Receiver<Result<(), SecurityError>>>);
 
 impl PendingFileWrite {

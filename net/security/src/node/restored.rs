@@ -22,7 +22,6 @@ const RESTORE_MARKER_FILE_NAME: &str = "quorate-restored";
 ///
 /// # Errors
 /// Fails if the directory cannot be written.
-#[doc(hidden)]
 pub fn require_acl_file<'a>(
     settings: &'a NodeSettings,
     dir: &Path,
@@ -46,7 +45,6 @@ pub fn require_acl_file<'a>(
 ///
 /// # Errors
 /// Fails if the directory cannot be written.
-#[doc(hidden)]
 pub fn write_restore_marker(dir: &Path, saved: &BackupAccessSummary) -> io::Result<()> {
     let mut needed = AccessControlLevel::from_flags(saved.access_control_flags);
     needed.has_authorizer |= saved.had_acls_or_authorizer;
@@ -62,7 +60,6 @@ pub fn write_restore_marker(dir: &Path, saved: &BackupAccessSummary) -> io::Resu
 ///
 /// # Errors
 /// Fails if the directory cannot be written.
-#[doc(hidden)]
 pub fn prepare_restore(
     settings: &NodeSettings,
     dir: &Path,
@@ -85,7 +82,6 @@ pub fn prepare_restore(
 ///
 /// # Errors
 /// Fails if the directory cannot be written.
-#[doc(hidden)]
 pub fn remove_restore_markers(dir: &Path) -> io::Result<()> {
     let markers = [
         RESTORE_MARKER_FILE_NAME,

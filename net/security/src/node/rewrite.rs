@@ -89,7 +89,6 @@ pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
 ///
 /// # Errors
 /// Fails on an I/O error, or if the file has other contents and `may_replace` is not set.
-#[doc(hidden)]
 pub fn install_security_file(
     path: &Path,
     text: &str,

@@ -178,7 +178,6 @@ fn parse_host(text: &str) -> Option<Option<IpAddr>> {
 }
 
 /// Formats a protocol ACL entry in ACL file syntax, including entries for consumer groups.
-#[doc(hidden)]
 #[must_use]
 pub fn format_acl_line(wire: &AclCreation) -> Option<String> {
     AclRuleRef::from_wire(wire).map(|rule| rule.to_string())

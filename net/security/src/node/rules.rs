@@ -316,7 +316,6 @@ impl Rules {
             .any(|user| principal.matches_name(user))
     }
 
-    #[doc(hidden)]
     pub fn principal_permissions(&self, principal: &Principal, host: IpAddr) -> Rights {
         if self.is_super_user(principal) {
             return Rights::ALL;

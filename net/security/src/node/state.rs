@@ -52,7 +52,6 @@ pub(super) struct ListenerState {
 }
 
 /// The loaded TLS and SASL configuration of all listeners and of connections to peers.
-#[doc(hidden)]
 pub struct Listeners {
     pub(super) listener_states: Vec<ListenerState>,
     /// The settings for connecting to other voters.
@@ -69,9 +68,7 @@ pub struct Listeners {
 }
 
 /// An immutable snapshot of the certificates, users and ACL rules loaded from files.
-#[doc(hidden)]
 pub struct LoadedSecurityConfig {
-    #[doc(hidden)]
     pub listeners: Arc<Listeners>,
     users: LoadedFile<Users>,
     rules: Option<LoadedFile<Rules>>,
@@ -239,7 +236,6 @@ impl LoadedSecurityConfig {
         }
     }
 
-    #[doc(hidden)]
     pub fn users(&self) -> Arc<Users> {
         Arc::clone(&self.users.parsed_contents)
     }
@@ -278,7 +274,6 @@ impl LoadedSecurityConfig {
     }
 
     /// Returns the rules of the ACL file, or `None` without an authorizer.
-    #[doc(hidden)]
     pub fn rules(&self) -> Option<&Rules> {
         self.rules.as_ref().map(|rules| &*rules.parsed_contents)
     }
@@ -723,7 +718,6 @@ pub(super) fn checksum_lines(lines: &[String]) -> i64 {
 ///
 /// # Errors
 /// Fails if a setting or certificate is invalid.
-#[doc(hidden)]
 pub fn load_node_client_security(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
     Ok(Listeners::load(settings, &Files::default())?.peer_client_security)
 }

@@ -15,7 +15,6 @@ const PERMISSION_DENIED_MESSAGE: &str =
 /// # Panics
 /// See [`with_error`]. An unauthorized Metadata request must get a response without topics instead,
 /// because clients need the node addresses.
-#[doc(hidden)]
 #[must_use]
 pub fn authorization_error_response(
     kind: ListenerKind,
@@ -62,7 +61,6 @@ pub fn with_error(
 
 /// Replaces the records in a Fetch response with authorization errors, for a client that lost READ
 /// while waiting.
-#[doc(hidden)]
 #[must_use]
 pub fn denied_records(response: &FetchResponse) -> ApiResponse {
     let mut denied = response.clone();

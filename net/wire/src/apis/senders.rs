@@ -2,7 +2,6 @@
 
 use crate::{ApiRequest, RequestSender};
 
-#[doc(hidden)]
 impl ApiRequest {
     /// Returns the original client of a forwarded request, or an empty slice.
     #[must_use]

@@ -10,7 +10,6 @@ pub struct Writer {
     bytes: Vec<u8>,
     pub(crate) places: PatchableFieldRanges,
     /// If set, collects record buffers and their output positions instead of copying them.
-    #[doc(hidden)]
     pub left_out: Option<Vec<(usize, Bytes)>>,
     /// The positions of all length fields, so that tests can corrupt them.
     #[cfg(test)]
@@ -87,13 +86,11 @@ impl Writer {
     }
 
     /// Appends a big-endian int32.
-    #[doc(hidden)]
     pub fn write_int32(&mut self, value: i32) {
         self.put(&value.to_be_bytes());
     }
 
     /// Overwrites the int32 at `position`.
-    #[doc(hidden)]
     pub fn overwrite_int32(&mut self, position: usize, value: i32) {
         self.bytes[position..position + 4].copy_from_slice(&value.to_be_bytes());
     }

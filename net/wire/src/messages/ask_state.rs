@@ -6,11 +6,9 @@ use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode};
 
 /// The `node_id` sent by an application whose node has not started yet.
-#[doc(hidden)]
 pub const NO_NODE_ID: i32 = -1;
 /// The error message that the leader returns when it does not accept the sender as one of its
 /// replicas. Release 0.3 also returns this message if the sender's ID is [`NO_NODE_ID`].
-#[doc(hidden)]
 pub const UNKNOWN_SENDER_MESSAGE: &str =
     "this node does not fetch from the leader, or the leader refuses it";
 

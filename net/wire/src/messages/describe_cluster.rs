@@ -85,7 +85,6 @@ message! {
     }
 
     /// The committed records of one epoch that a log has. A Quorate extension.
-    #[doc(hidden)]
     pub struct LogEpoch {
         /// The epoch.
         epoch: i32 [0 +];
@@ -98,7 +97,6 @@ message! {
     }
 
     /// The IP address from which a voter is connected. A Quorate extension.
-    #[doc(hidden)]
     pub struct VoterSource {
         /// The node ID of the voter.
         node_id: NodeId [0 +];

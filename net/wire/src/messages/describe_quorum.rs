@@ -134,7 +134,6 @@ message! {
 
 impl DescribeQuorumRequest {
     /// Creates a request for partition 0 of `topic`.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_topic(topic: &str) -> Self {
         let partitions = vec![DescribeQuorumPartition::default()];
@@ -149,7 +148,6 @@ impl DescribeQuorumRequest {
 
 impl DescribeQuorumResponse {
     /// Returns the partition's quorum state if the response has no error and names a leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn partition_with_leader(&self) -> Option<&DescribeQuorumPartitionResponse> {
         let mut partitions = self.topics.iter().flat_map(|topic| &topic.partitions);

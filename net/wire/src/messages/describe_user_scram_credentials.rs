@@ -46,7 +46,6 @@ message! {
 
     /// A report on whether a node stores users and ACL rules in files or in the log. A Quorate
     /// extension.
-    #[doc(hidden)]
     pub struct AccessStatus {
         /// Whether users and ACL rules are stored in the log.
         is_in_log: bool [0 +];

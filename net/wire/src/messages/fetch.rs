@@ -10,7 +10,6 @@ use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
 /// The maximum prefix length in a [`KeyFilter`]. Longer prefixes fail with INVALID_REQUEST.
-#[doc(hidden)]
 pub const KEY_PREFIX_BYTES_MAX: usize = 32 << 10;
 
 impl FetchRequest {
@@ -49,7 +48,6 @@ impl FetchRequest {
 
 /// A response to a Fetch with a key prefix reports more about the node's log. It does so in fields
 /// that otherwise only replicas get, because the released struct cannot gain any.
-#[doc(hidden)]
 impl FetchPartitionResponse {
     /// Returns the end of the node's committed log. Releases up to 0.7.0 do not report it.
     #[must_use]
@@ -191,7 +189,6 @@ message! {
         /// OFFSET_OUT_OF_RANGE if they are not available. A Quorate extension.
         tombstones_from: Offset [12 +] [tag 10062] [default Offset(-1)];
         /// A filter for the keys that the consumer needs. A Quorate extension.
-        #[doc(hidden)]
         key_filter: KeyFilter [12 +] [tag 10063] [ignorable];
     }
 
@@ -202,7 +199,6 @@ message! {
     ///
     /// From release 0.7.0 on, the end offset in the response's `snapshot_id` is positive if the
     /// scan has read compacted records, and 0 otherwise.
-    #[doc(hidden)]
     pub struct KeyFilter {
         /// The key prefix to match, or `None` for no filtering.
         prefix: Option<Bytes> [12 +] [nullable 12];
@@ -239,7 +235,6 @@ message! {
     }
 
     /// The end of a node's committed log, by which a consumer notices a rollback.
-    #[doc(hidden)]
     pub struct CommittedEnd {
         /// The offset after the last committed record, or -1 if not reported.
         offset: Offset [12 +] [default Offset(-1)];

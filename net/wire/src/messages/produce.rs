@@ -15,7 +15,6 @@ impl ProduceRequest {
     ///
     /// The result holds only the first `bytes` bytes of the records, or no records if there are
     /// fewer.
-    #[doc(hidden)]
     pub fn decode_prefix(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
         let layout = wire_format_for_version::<Self>(version);
         let at = "ProduceRequest";

@@ -87,7 +87,6 @@ impl RenewalRequest {
 
 impl ProduceRequest {
     /// Returns whether the request renews keys instead of appending records.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_renewal(&self) -> bool {

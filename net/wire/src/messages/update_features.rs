@@ -8,7 +8,6 @@ pub const UPGRADE_ONLY: i8 = 1;
 
 /// The Quorate feature whose level 1 moves users and ACL rules into the log. In requests, its name
 /// is followed by `@` and the checksum of the voters' security files.
-#[doc(hidden)]
 pub const ACLS_IN_LOG_FEATURE: &str = "quorate.access";
 
 message! {

@@ -9,7 +9,6 @@ use std::sync::Arc;
 const ENTRY_OVERHEAD_BYTES: usize = 6;
 
 /// The members of all consumer groups. Copies share their memory until one changes.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupMembers {
     groups: Arc<BTreeMap<String, Bytes>>,

@@ -40,14 +40,12 @@ impl GroupOffsets {
     }
 
     /// Returns the encoded size of all offsets.
-    #[doc(hidden)]
     #[must_use]
     pub fn encoded_bytes(&self) -> usize {
         self.encoded_bytes
     }
 
     /// Returns the encoded size of the offsets that `is_counted` selects.
-    #[doc(hidden)]
     pub fn encoded_bytes_of(&self, is_counted: impl Fn(&str, &CommittedOffset) -> bool) -> usize {
         let counted = self
             .iter()

@@ -67,7 +67,6 @@ pub struct StateAt {
 
 impl StateAt {
     /// Wraps an already shared state, avoiding the clone in [`DerivedState::snapshot`].
-    #[doc(hidden)]
     #[must_use]
     pub fn from_shared(state: Arc<DerivedState>, end_offset: Offset) -> Self {
         Self { end_offset, state }
@@ -138,7 +137,6 @@ impl DerivedState {
     }
 
     /// Serializes, for a backup, the parts of the state that any reader of the log may see.
-    #[doc(hidden)]
     #[must_use]
     pub fn encode_for_backup(&self) -> Vec<u8> {
         let kept = Self {
@@ -155,7 +153,6 @@ impl DerivedState {
     }
 
     /// Decodes a state that was serialized by [`Self::encode_for_backup`].
-    #[doc(hidden)]
     #[must_use]
     pub fn decode_from_backup(content: &[u8]) -> Option<Self> {
         Self::decode(ProducerLimits::default(), Offset(0), content)

@@ -15,7 +15,6 @@ const URGENT_PREALLOCATION_DIVISOR: u64 = 16;
 
 /// The policy for zero-filling the next segment. The I/O driver chooses it from the measured cost
 /// of zero-filling.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZeroFillPolicy {
     Write,
@@ -27,7 +26,6 @@ pub enum ZeroFillPolicy {
 impl<D: Disk> LogWriter<D> {
     /// Sets the zero-filling policy for subsequent [`Self::poll`] calls. The default is
     /// [`ZeroFillPolicy::Write`].
-    #[doc(hidden)]
     pub fn set_zero_fill_policy(&mut self, zeros: ZeroFillPolicy) {
         self.zero_fill_policy = zeros;
     }

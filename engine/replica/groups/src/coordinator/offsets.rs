@@ -23,7 +23,6 @@ use std::collections::BTreeSet;
 /// Size limit for the metadata of an offset commit (Kafka's default `offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4096;
 /// Minimum time for which an empty group's offset is kept after its commit (Kafka's default).
-#[doc(hidden)]
 pub const OFFSET_RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 /// The first OffsetFetch version that can query several groups at once.
 const MULTI_GROUP_MIN_VERSION: i16 = 8;

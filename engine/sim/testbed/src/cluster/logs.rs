@@ -36,7 +36,6 @@ impl<K> Cluster<K> {
     }
 
     /// Returns the part of [`Self::log`] that follows the node's most recent start.
-    #[doc(hidden)]
     #[must_use]
     pub fn log_since_start(&self, id: NodeId) -> String {
         self.log_from_position(
@@ -56,7 +55,6 @@ impl<K> Cluster<K> {
     ///
     /// # Panics
     /// Panics if the node exits without such a line, or if the wait times out.
-    #[doc(hidden)]
     #[track_caller]
     pub fn wait_for_log(&self, id: NodeId, words: &[&str]) {
         let has_all = |line: &str| words.iter().all(|word| line.contains(word));
@@ -72,7 +70,6 @@ impl<K> Cluster<K> {
     ///
     /// # Errors
     /// Always returns that error.
-    #[doc(hidden)]
     pub fn fail<T>(&self, what: &str) -> Result<T, Box<dyn Error>> {
         self.has_reported_log_tails.store(true, Ordering::Relaxed);
         Err(format!("{what}{}", self.log_tails()).into())

@@ -21,20 +21,17 @@ fn rack_in(listeners: &[LeaderEndpoint]) -> Option<&str> {
 
 impl Guard {
     /// Sets the rack of this node. Call this once, before the node contacts its peers.
-    #[doc(hidden)]
     pub fn set_own_rack(&self, rack: &str) {
         self.own_rack.get_or_init(|| rack.to_owned());
     }
 
     /// Returns the rack of this node, without taking a lock.
-    #[doc(hidden)]
     #[must_use]
     pub fn own_rack(&self) -> Option<&str> {
         self.own_rack.get().map(String::as_str)
     }
 
     /// Returns the rack of `node`, if it is known to have one.
-    #[doc(hidden)]
     #[must_use]
     pub fn rack_of(&self, node: NodeId) -> Option<String> {
         if node == self.settings.node_id {
@@ -45,7 +42,6 @@ impl Guard {
     }
 
     /// Returns the other nodes that are in `rack`.
-    #[doc(hidden)]
     #[must_use]
     pub fn peers_in_rack(&self, rack: &str) -> Vec<NodeId> {
         let status = self.peer_and_file_status();
@@ -99,7 +95,6 @@ impl Guard {
     }
 
     /// Stores the client listeners that a node reported for itself, even if the list is empty.
-    #[doc(hidden)]
     pub fn replace_client_listeners(&self, node: NodeId, listeners: &[LeaderEndpoint]) {
         self.peer_and_file_status()
             .peer_client_listeners
@@ -107,7 +102,6 @@ impl Guard {
     }
 
     /// Forgets all nodes except the voters and those that `is_kept` selects.
-    #[doc(hidden)]
     pub fn retain_nodes(&self, is_kept: impl Fn(NodeId) -> bool) {
         let status = &mut *self.peer_and_file_status();
         let voters = &status.voters;
@@ -121,7 +115,6 @@ impl Guard {
 
     /// Returns the address of the listener on `node` that has the same name as a local listener.
     /// `listener` is the local index, or `None` for the first client listener.
-    #[doc(hidden)]
     #[must_use]
     pub fn address_of(&self, node: NodeId, listener: Option<u16>) -> Option<Endpoint> {
         let mut own = self.settings.listeners.iter();

@@ -30,7 +30,6 @@ impl Default for DenialStats {
 
 impl Guard {
     /// Returns the numbers of denied requests and failed logins since startup.
-    #[doc(hidden)]
     #[must_use]
     pub fn denial_counts(&self) -> (u64, u64) {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

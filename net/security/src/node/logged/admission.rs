@@ -24,7 +24,6 @@ pub(super) const STALE_ACLS_MESSAGE: &str = "this node has not caught up with a 
 impl Guard {
     /// Starts using the given users and ACL rules from the log for authorization. Returns the new
     /// version number of the security state.
-    #[doc(hidden)]
     pub fn apply_logged_access(&self, logged: &ReplicatedAccessState) -> u64 {
         let view = Arc::new(LogAccessView::new(logged, &self.settings));
         let before = self.log_access_view.swap(Arc::clone(&view));
@@ -72,14 +71,12 @@ impl Guard {
     }
 
     /// Returns whether SASL or an authorizer is configured on this node.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_sasl_or_authorizer(&self) -> bool {
         self.settings.has_login() || self.settings.rules_file.is_some()
     }
 
     /// Returns the reason if this node currently admits only nodes and super users.
-    #[doc(hidden)]
     #[must_use]
     pub fn restricted_access_reason(&self) -> Option<&'static str> {
         (self.log_access_view.load().may_be_stale && self.has_sasl_or_authorizer())
@@ -88,7 +85,6 @@ impl Guard {
 
     /// Returns why this node currently disconnects ordinary users. The text names no other node,
     /// because a client gets it before it has logged in.
-    #[doc(hidden)]
     #[must_use]
     pub fn client_rejection_notice(&self) -> Option<&'static str> {
         self.restricted_access_reason().map(|_| {

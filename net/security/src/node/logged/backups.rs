@@ -33,7 +33,6 @@ impl AccessTablesView<'_> {
 ///
 /// # Errors
 /// Fails if the tables in `status` are malformed.
-#[doc(hidden)]
 pub fn access_tables_for_backup(
     status: &AccessStatus,
 ) -> Result<Option<AccessTables>, SecurityError> {
@@ -57,7 +56,6 @@ pub fn access_tables_for_backup(
 ///
 /// `reported` is the leader's `security_files` in DescribeCluster. Releases before 0.5.0 report
 /// nothing there, so the leader's status and the command's own login count too.
-#[doc(hidden)]
 #[must_use]
 pub fn backup_access_control_flags(reported: i8, status: &AccessStatus, has_logged_in: bool) -> u8 {
     let mut protection = AccessControlLevel::from_flags(reported.cast_unsigned());
@@ -67,7 +65,6 @@ pub fn backup_access_control_flags(reported: i8, status: &AccessStatus, has_logg
 }
 
 /// Describes each difference through which the tables `after` may admit more than `before`.
-#[doc(hidden)]
 #[must_use]
 pub fn describe_added_access(before: &AccessTables, after: &AccessTables) -> Vec<String> {
     let (before, after) = (AccessTablesView(before), AccessTablesView(after));
@@ -105,7 +102,6 @@ pub fn describe_added_access(before: &AccessTables, after: &AccessTables) -> Vec
 }
 
 /// A summary of the users and ACL rules in a snapshot or backup.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct BackupAccessSummary {
     /// Whether the quorum stored users and ACL rules in its log.

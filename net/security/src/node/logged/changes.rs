@@ -75,7 +75,6 @@ fn error_code_and_message(outcome: Result<(), ChangeError>) -> (ErrorCode, Optio
 }
 
 /// The record and response planned for a change to users or ACL rules.
-#[doc(hidden)]
 pub struct PlannedAccessChange {
     /// The encoded edits to append, or empty if nothing changes.
     pub encoded_edits: Vec<u8>,
@@ -90,7 +89,6 @@ impl Guard {
     ///
     /// # Panics
     /// Panics if the request is not a change to users or ACL rules.
-    #[doc(hidden)]
     #[must_use]
     pub fn plan_access_change(
         &self,

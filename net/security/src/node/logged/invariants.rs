@@ -28,7 +28,6 @@ impl Guard {
     ///
     /// # Panics
     /// Panics if an invariant is violated, also in release builds.
-    #[doc(hidden)]
     pub fn check_invariants(&self) {
         let view = self.log_access_view.load();
         for version in view.latest_snapshot.iter().chain(&view.committed_snapshot) {

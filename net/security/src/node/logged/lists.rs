@@ -11,7 +11,6 @@ pub(in crate::node) static LISTING_WORKER: Worker = Worker::new("access-lists");
 type EncodedResponseBody = Result<Vec<u8>, EncodeError>;
 
 /// A handle to a listing of users or ACL rules that is being encoded in the background.
-#[doc(hidden)]
 pub struct PendingListResponse(Arc<Mutex<Receiver<EncodedResponseBody>>>);
 
 impl PendingListResponse {

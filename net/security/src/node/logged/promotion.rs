@@ -5,7 +5,6 @@ use crate::node::guard::Guard;
 use quorate_raft::NodeId;
 
 /// The source from which a restarted voter would take the right and the password of a node.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeAuthSource {
     /// Nothing new is needed. Nodes are not told apart, or a voter has the same identity.
@@ -24,7 +23,6 @@ pub enum NodeAuthSource {
 
 impl Guard {
     /// Returns whether a voter could refuse another node for lack of a password or a right.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_peer_access_control(&self) -> bool {
         self.settings.rules_file.is_some() || self.peers_use_sasl()
@@ -38,7 +36,6 @@ impl Guard {
 
     /// Returns what other voters need in order to admit `node`, judged by the identity with which
     /// it has authenticated here.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_auth_source(&self, node: NodeId) -> NodeAuthSource {
         let view = self.log_access_view.load();

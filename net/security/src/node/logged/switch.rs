@@ -18,7 +18,6 @@ const IMPORT_RECORD_BYTES: usize = 64 << 10;
 impl Guard {
     /// Returns a checksum that is equal on nodes with equivalent users, ACL rules and authorizer
     /// settings.
-    #[doc(hidden)]
     #[must_use]
     pub fn migration_checksum(&self) -> i64 {
         self.loaded_config.load().users_and_rules_checksum ^ self.authorizer_checksum.rotate_left(1)
@@ -64,7 +63,6 @@ impl Guard {
 
     /// Returns whether `tables` already holds the users and ACL rules, so that no import is
     /// allowed.
-    #[doc(hidden)]
     #[must_use]
     pub fn are_files_imported(tables: &AccessTables) -> bool {
         AccessTablesView(tables).has_flag(IMPORT_COMPLETE_FLAG)
@@ -76,7 +74,6 @@ impl Guard {
     ///
     /// # Errors
     /// Fails if a file is missing, invalid or too large, or if a node would lose CLUSTER_ACTION.
-    #[doc(hidden)]
     pub fn begin_file_import(
         &self,
         migration_time_ms: Option<i64>,
@@ -94,7 +91,6 @@ impl Guard {
 
 /// An import of users and ACL rules in progress. It is split into small records to avoid stalling
 /// an event loop.
-#[doc(hidden)]
 pub struct SecurityFileImport {
     source_files: Arc<LoadedSecurityConfig>,
     migration_time_ms: Option<i64>,

@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 /// The users and ACL rules in a replica's log, and whether they are up to date. The replica
 /// publishes this for use in authorization.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct ReplicatedAccessState {
     /// The users and ACL rules as of the end of the log, or `None` if the log does not store them.
@@ -43,7 +42,6 @@ impl PartialEq for ReplicatedAccessState {
 }
 
 /// Returns whether users and ACL rules have been fully imported into `tables` and are in effect.
-#[doc(hidden)]
 #[must_use]
 pub fn is_import_complete(tables: &AccessTables) -> bool {
     AccessTablesView(tables).has_flag(IMPORT_COMPLETE_FLAG)

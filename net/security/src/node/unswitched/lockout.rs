@@ -29,14 +29,12 @@ const MISSING_AUTHORIZER_HINT: &str =
 impl Guard {
     /// Returns whether this node must not lead because a security file or its authorizer is
     /// missing.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_locked_out(&self) -> bool {
         self.is_locked_out.load(Ordering::Acquire)
     }
 
     /// Returns the reason if this node refuses all clients because of a missing file or authorizer.
-    #[doc(hidden)]
     #[must_use]
     pub fn lockout_reason(&self) -> Option<String> {
         const LOCKED: &str = "Until this is fixed, this node serves no clients and does not lead";
@@ -125,7 +123,6 @@ impl Guard {
 
     /// Returns the flags that tell peers which security files have entries and which access
     /// control is configured.
-    #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
         let filled = (!self.is_migrated_to_log()).then(|| self.loaded_config().nonempty_files());
         filled.unwrap_or_default().to_wire() | self.access_control_flags()
@@ -195,7 +192,6 @@ impl Guard {
     }
 
     /// Records a peer's [`Self::reported_files`] flags. Older releases send 0, which is ignored.
-    #[doc(hidden)]
     pub fn on_peer_security_flags(&self, now: Instant, node: NodeId, bits: i8) {
         let Some(files) = SecurityFileSet::from_wire(bits) else {
             return;
@@ -239,7 +235,6 @@ impl Guard {
     ///
     /// Call this several times per second and whenever the leader changes. `leader` may be this
     /// node.
-    #[doc(hidden)]
     pub fn on_tick(&self, now: Instant, leader: Option<NodeId>) {
         let id = self.settings.node_id;
         let mut seen = self.peer_and_file_status();

@@ -35,7 +35,6 @@ pub(in crate::node) const HAS_AUTHORIZER_FLAG: i8 = 1 << 3;
 
 /// A subset of the two security files: the users file and the ACL file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SecurityFileSet {
     pub(in crate::node) has_users_file: bool,
     pub(in crate::node) has_acl_file: bool,
@@ -66,7 +65,6 @@ impl SecurityFileSet {
     }
 
     /// Encodes the set as bit flags. Bit 0 is always set, because older releases send 0.
-    #[doc(hidden)]
     pub fn to_wire(self) -> i8 {
         1 | i8::from(self.has_users_file) << 1 | i8::from(self.has_acl_file) << 2
     }
