@@ -1,7 +1,7 @@
 //! Sends malformed requests to a running quorum. They may close the sender's connection, but must
 //! not affect anything else.
 //!
-//! `engine/sim/fuzz/targets/tests` and `net/wire/src/tests/hostile.rs` test each request and
+//! `engine/fuzz/tests` and `net/wire/src/tests/hostile.rs` test each request and
 //! version more thoroughly, without sockets.
 
 use crate::common::stranger::{Chance, Stranger, decode_answer, frame, framed, resident_bytes};

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 const PACKAGES: &[(&str, &str)] = &[
     ("engine/raft", "quorate-raft"),
     ("engine/ring", "quorate-ring"),
-    ("engine/config/properties", "quorate-properties"),
+    ("engine/properties", "quorate-properties"),
     ("engine/observe/terminal", "quorate-terminal"),
     ("storage/format", "quorate-format"),
     ("storage", "quorate-storage"),
@@ -35,11 +35,11 @@ const PACKAGES: &[(&str, &str)] = &[
     ("engine/node/host", "quorate-host"),
     ("engine/node/dev", "quorate-dev"),
     ("engine/node", "quorate"),
-    ("engine/sim/testbed", "quorate-testbed"),
+    ("engine/testbed", "quorate-testbed"),
     ("engine/sim", "quorate-sim"),
     ("engine/etcd", "quorate-etcd"),
     ("bench", "quorate-bench"),
-    ("engine/sim/fuzz/targets", "quorate-fuzz"),
+    ("engine/fuzz", "quorate-fuzz"),
 ];
 
 /// Forbidden dependencies: each crate with the crates it must not depend on, even transitively.

@@ -30,7 +30,7 @@ pub fn own_quorate() -> Result<PathBuf, Box<dyn Error>> {
 
 /// Builds `quorate` into `directory`, which has the form `TARGET/PROFILE`.
 fn build_quorate(cargo: &Path, directory: &Path) -> Result<(), Box<dyn Error>> {
-    let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../Cargo.toml");
+    let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml");
     let mut command = Command::new(cargo);
     command.args([
         "build",

@@ -34,7 +34,7 @@ fn every_corpus_input_runs_without_a_panic() {
 /// Replays the regression inputs, which are named `<target>-<description>`.
 #[test]
 fn every_regression_input_runs_without_a_panic() {
-    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../regressions");
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("regressions");
     for entry in fs::read_dir(dir).expect("regressions") {
         let path = entry.expect("an entry").path();
         if path.extension().is_some_and(|extension| extension == "md") {

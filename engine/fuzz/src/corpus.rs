@@ -11,7 +11,7 @@ use std::{fs, io};
 /// Returns the path of the corpus file for `target`.
 #[must_use]
 pub fn path(target: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
     dir.join(format!("{target}.inputs"))
 }
 
