@@ -38,8 +38,6 @@ use crate::raft_wire::{self, FetchTemplate, Identity};
 use announcement::PendingVoterUpdate;
 use link::{Link, LinkState};
 use quorate_client::outbound::LastResponse;
-use quorate_problems::Problems;
-use quorate_problems::throttle::Throttle;
 use quorate_raft::{
     Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Raft, Request, RequestFailure,
     RequestId, Response, SenderMetadata,
@@ -48,6 +46,8 @@ use quorate_ring::{CompletionKind, Ring};
 use quorate_security::Guard;
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::problems::Problems;
+use quorate_wire::problems::throttle::Throttle;
 use quorate_wire::{ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use reachability::Reachability;
 use round_trip::RoundTripEstimator;

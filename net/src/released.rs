@@ -2,7 +2,7 @@
 
 #[cfg(feature = "server")]
 #[doc(hidden)]
-pub use quorate_problems::{self as problems, throttle};
+pub use quorate_wire::problems::{self, throttle};
 #[doc(hidden)]
 pub use {
     quorate_client as client,
@@ -39,10 +39,10 @@ mod server {
     use crate::peers::reachability::Reachability;
     use crate::peers::{PeerOptions, Peers, Traffic, own_process};
     use crate::raft_wire::Identity;
-    use quorate_problems::Problems;
     use quorate_raft::Introduction;
     use quorate_security::{ConnectionSecurity, Gate, Guard};
     use quorate_wire::ListenerKind;
+    use quorate_wire::problems::Problems;
     use std::os::fd::OwnedFd;
     use std::sync::Arc;
 

@@ -15,7 +15,7 @@ use crate::measure::machine::io_engine;
 use crate::measure::meter::bytes_written;
 use crate::measure::tasks::retry;
 use crate::measure::{Outcome, Plan};
-use quorate_dev::certs::Authority;
+use quorate::dev::certs::Authority;
 use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, poll_until};
@@ -221,7 +221,7 @@ impl Quorum {
         if let Some(process) = process.and_then(Pid::from_raw)
             && !self.setup.is_unpinned
         {
-            quorate_dev::keep_to_one_cpu(Some(process), id);
+            quorate::dev::keep_to_one_cpu(Some(process), id);
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! Lets threads outside the event loops add to a node's list of problems.
 
 use quorate_observe::clock::Clock;
-use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::NodeId;
+use quorate_wire::problems::{Problem, ProblemKind, Problems};
 
 /// A handle for reporting one problem of this node itself.
 #[derive(Clone)]

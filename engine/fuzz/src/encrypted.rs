@@ -4,13 +4,13 @@
 use crate::frames::{decode_request_stream, decode_requests_via_channel, split_into_chunks};
 use crate::source::FuzzInput;
 use quorate_net::{Connection, Limits};
-use quorate_problems::Problems;
 use quorate_raft::Endpoint;
 use quorate_security::{
     Channel, ClientSecurity, ConnectionSecurity, Files, Gate, Guard, ListenerSettings,
     NodeSettings, Protocol, Speaker,
 };
 use quorate_wire::ListenerKind;
+use quorate_wire::problems::Problems;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::OnceLock;

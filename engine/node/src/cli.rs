@@ -38,6 +38,9 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
+use crate::dev::VoterLogging;
+use crate::host::signals;
+use crate::logging;
 use args::{
     ArchiveCommand, Cli, Command, LogCommand, LogLevel, QuorumCommand, SecurityCommand,
     SnapshotCommand,
@@ -45,9 +48,6 @@ use args::{
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 use error::Failure;
-use quorate_dev::VoterLogging;
-use quorate_host::signals;
-use quorate_terminal::logging;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
 

@@ -5,3 +5,6 @@
 #![forbid(unsafe_code)]
 
 pub mod cli;
+pub mod dev;
+mod host;
+mod logging;

@@ -43,11 +43,11 @@ use inquiry::{Inquirer, NodeStatus, Silence};
 use process::{SegmentCounter, SegmentFileStats};
 use prometheus::ScrapeInputs;
 use quorate_net::peers::Traffic;
-use quorate_problems::{Problems, describe};
 use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
 use quorate_security::Guard;
 use quorate_wire::describe_quorum::DescribedProblem;
+use quorate_wire::problems::{Problems, describe};
 use serde::Serialize;
 pub use status::ProblemJson;
 

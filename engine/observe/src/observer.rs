@@ -20,13 +20,13 @@ use crate::latency::{
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use disk_problems::DiskProblemReporter;
 use quorate_net::connection_set::Origin;
-use quorate_problems::Problems;
-use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Raft, Role};
 use quorate_replica::Now;
 use quorate_replica::client_service::ReaderStats;
 use quorate_replica::replica::{HealthMonitor, LogSize, QuotaLevel, Replica};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
+use quorate_wire::problems::Problems;
+use quorate_wire::problems::throttle::Throttle;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,9 +12,11 @@
 
 pub mod bulk;
 pub mod client_service;
+pub mod groups;
 mod key_index;
 pub mod member;
 mod now;
+pub mod problems;
 mod released;
 pub mod replica;
 mod work;

@@ -19,7 +19,6 @@ use quorate_client::blocking_client::BlockingClient;
 use quorate_client::describe_client::LeaderClient;
 use quorate_format::BatchInfo;
 use quorate_net::raft_wire::Identity;
-use quorate_problems::Problems;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, Epoch, ErrorCode, Generation, Holder,
     Introduction, NodeId, Offset, OffsetAndEpoch, Outputs, Peer, Raft, Request, RequestId,
@@ -31,6 +30,7 @@ use quorate_storage::{
 };
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
+use quorate_wire::problems::Problems;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;

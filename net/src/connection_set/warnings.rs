@@ -1,9 +1,9 @@
 //! Rate-limited logging of connection failures, so that untrusted clients cannot flood the log.
 
-use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
 use quorate_wire::ListenerKind;
+use quorate_wire::problems::throttle::Throttle;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 

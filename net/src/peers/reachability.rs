@@ -1,9 +1,9 @@
 //! Reports unreachable peers, with the reason.
 
 use super::{CONNECT_TIMEOUT_MS, Link, LinkState};
-use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{ErrorCode, Instant, NodeId, Peer, is_probe_peer_id};
 use quorate_wire::ApiResponse;
+use quorate_wire::problems::{Problem, ProblemKind, Problems};
 use std::collections::HashMap;
 use std::io;
 

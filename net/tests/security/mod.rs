@@ -3,7 +3,6 @@
 
 use quorate_client::outbound::Outbound;
 use quorate_net::{Connection, ConnectionError, Limits};
-use quorate_problems::Problems;
 use quorate_raft::{Endpoint, ErrorCode, Instant};
 use quorate_security::*;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
@@ -12,6 +11,7 @@ use quorate_wire::end_quorum_epoch::{
     EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochTopic,
 };
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopic};
+use quorate_wire::problems::Problems;
 use quorate_wire::right::{Operation, Resource};
 use quorate_wire::*;
 use quorate_wire::{ApiRequest, ApiResponse, ListenerKind};

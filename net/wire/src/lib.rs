@@ -15,6 +15,7 @@ mod codec;
 pub mod frame;
 pub mod hints;
 mod messages;
+pub mod problems;
 pub mod right;
 pub mod template;
 

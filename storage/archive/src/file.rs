@@ -10,11 +10,11 @@
 use crate::archive::Archive;
 use crate::error::ArchiveError;
 use crate::manifest::{FileLink, Manifest};
+use crate::progress::Meter;
 use crate::store::{Tail, Upload};
 use crc32c::{crc32c, crc32c_append};
 use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
 use quorate_storage::BackupMetadata;
-use quorate_terminal::progress::Meter;
 use std::io::{self, BufReader, Read};
 use std::ops::Range;
 use std::{panic, thread};

@@ -23,6 +23,7 @@ mod file;
 mod layout;
 mod manifest;
 mod moment;
+pub mod progress;
 mod pruning;
 mod replaced;
 mod restore;

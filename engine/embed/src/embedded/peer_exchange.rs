@@ -7,9 +7,9 @@
 
 use super::config::Config;
 use quorate_config::parse_remote;
-use quorate_problems::Problems;
 use quorate_security::{Channel, ConnectionSecurity, Guard, Speaker};
 use quorate_wire::ListenerKind;
+use quorate_wire::problems::Problems;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -24,7 +24,6 @@ use crate::loops::wait::WaitKind;
 use crate::thread_group;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{Histogram, LogMetrics};
-use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
@@ -34,6 +33,7 @@ use quorate_storage::{
     WriterStats, ZeroFillPolicy,
 };
 pub use quorate_storage::{LogCommand, LogDone, LogReport};
+use quorate_wire::problems::throttle::Throttle;
 use rustix::process::{Resource, getrlimit};
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@ use super::cgroup::{ControlGroups, parse_named_number};
 use crate::thread_group;
 use quorate_config::ServerConfig;
 use quorate_observe::clock::Clock;
-use quorate_problems::throttle::Throttle;
+use quorate_wire::problems::throttle::Throttle;
 use std::fs;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Reads what a node has on its disk: its vote, its log, and the small files beside them.
 
 use crate::start::error::ServerError;
-use quorate_problems::rejected::format_history_id;
 use quorate_raft::{DirectoryId, ElectionState, HistoryWrite, Holder, NodeId, StoredHistory};
+use quorate_replica::problems::rejected::format_history_id;
 use quorate_storage::{
     FileDisk, LogConfig, OpenedLog, newest_snapshot_history_id, open_log, open_quorum_state,
     read_history, read_log_identity_hash, read_log_version, read_voter_holders, write_history,

@@ -3,8 +3,8 @@
 use super::error::ServerError;
 use crate::thread_group;
 use quorate_config::ServerConfig;
-use quorate_problems::Problems;
 use quorate_security::{Guard, Reloader, SecurityError};
+use quorate_wire::problems::Problems;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -21,11 +21,11 @@ pub(super) use security::{
 pub(super) use start::{StartArgs, StartCommand};
 pub(super) use start_archive::StartArchiveArgs;
 
+use crate::logging::Format;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use quorate_config::parse_first_voters;
 use quorate_raft::{NodeId, VoterSet};
-use quorate_terminal::logging::Format;
 use std::path::PathBuf;
 
 /// A metadata quorum: a small replicated, durable, ordered log that speaks Kafka's protocol.

@@ -10,6 +10,7 @@ use super::copy::{
 };
 use super::copy_state::{copy_snapshot_and_log, has_state_machine, incomplete_backup_error};
 use super::error::CliError;
+use quorate_archive::progress::Meter;
 use quorate_client::{Client, ClientError, OffsetSpec, access_storage_request};
 use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, StateImageMetadata,
@@ -18,7 +19,6 @@ use quorate_format::{
 use quorate_raft::{Endpoint, Epoch, ErrorCode, Offset, ReplicaKey};
 use quorate_security::{access_tables_for_backup, backup_access_control_flags};
 use quorate_storage::{BackupMetadata, DerivedState, GroupOffsets, ProducerLimits};
-use quorate_terminal::progress::Meter;
 use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, LogEpoch};
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
 use quorate_wire::describe_user_scram_credentials::AccessStatus;

@@ -5,11 +5,11 @@ use super::args::{BootstrapAddresses, CheckpointArgs};
 use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::copy::{copy_log, fetch_cleanup_policy};
 use super::output::Output;
+use quorate_archive::progress::Meter;
 use quorate_client::{Client, OffsetSpec, Search};
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::Offset;
 use quorate_storage::{CheckpointWriter, is_log_dir};
-use quorate_terminal::progress::Meter;
 use quorate_wire::ListenerKind;
 use std::io;
 

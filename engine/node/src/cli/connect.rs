@@ -3,12 +3,12 @@
 use super::CliError;
 use super::advice::join_errors;
 use super::args::Access;
+use crate::logging;
 use quorate_client as client;
 use quorate_client::{Client, ClientBuilder, ClientError, ClientOptions, Search};
-use quorate_problems::majority::LostMajority;
 use quorate_raft::Endpoint;
+use quorate_replica::problems::majority::LostMajority;
 use quorate_security::ClientSecurity;
-use quorate_terminal::logging;
 use quorate_wire::ListenerKind;
 use std::sync::OnceLock;
 use std::thread;

@@ -1,11 +1,11 @@
 //! Reads all committed records of a running quorum, for a backup or a checkpoint.
 
 use super::CliError;
+use quorate_archive::progress::Meter;
 use quorate_client::{Client, ClientError, OffsetSpec};
 use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, ConditionSettings, batches};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::OFFSET_GAP;
-use quorate_terminal::progress::Meter;
 
 /// The maximum wait of a Fetch. The leader waits only if it has no committed records to return.
 const FETCH_WAIT_MS: i32 = 500;

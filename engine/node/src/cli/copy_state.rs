@@ -2,10 +2,10 @@
 //! it.
 
 use super::error::CliError;
+use quorate_archive::progress::Meter;
 use quorate_client::{Client, ClientError};
 use quorate_format::{BatchError, BatchHeader, STATE_MACHINE_NAME_SETTING};
 use quorate_raft::Offset;
-use quorate_terminal::progress::Meter;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use std::io;
 

@@ -5,16 +5,16 @@ use super::args::{BootstrapAddresses, DescribeArgs};
 use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
 use super::output::Output;
 use super::voters::{format_target_voters, promotion_wait_reason};
+use crate::logging;
 use quorate_client::{Search, TargetInfo, TargetWait};
 use quorate_observe::admin::ProblemJson;
 use quorate_observe::latency::LatencyReport;
-use quorate_problems as problems;
-use quorate_problems::majority::LostMajority;
 use quorate_raft::{DirectoryId, NodeId};
-use quorate_terminal::logging;
+use quorate_replica::problems::majority::LostMajority;
 use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedReplica,
 };
+use quorate_wire::problems;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::pin::pin;

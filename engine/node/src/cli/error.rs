@@ -1,11 +1,11 @@
 //! The errors of the commands. Each message is one line that says what to do or where to look.
 
+use crate::dev::DevError;
 use quorate_archive::ArchiveError;
 use quorate_client::{ClientError, KeyError};
 use quorate_config::ConfigError;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::FILE_NAME;
-use quorate_dev::DevError;
 use quorate_engine::start::flush_probe::ProbeError;
 use quorate_engine::start::server::ServerError;
 use quorate_format::{BATCH_BYTES_MAX, BatchError};

@@ -1,7 +1,7 @@
 //! Delays the end of `quorate append` after a signal, until it can tell which lines are stored.
 
-use quorate_host::signals::{defer_stop_signals, exit_with_signal};
-use quorate_terminal::logging;
+use crate::host::signals::{defer_stop_signals, exit_with_signal};
+use crate::logging;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

@@ -4,12 +4,12 @@ use super::args::{BootstrapAddresses, KeyCommand};
 use super::connect::{connect_reader, run_client_command as run_on_quorum};
 use super::error::Failure;
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
+use crate::logging;
 use quorate_client::{
     Client, ClientError, Condition, Entry, KeyError, ListOptions, Listing, Watch, Write,
 };
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
-use quorate_terminal::logging;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::json;

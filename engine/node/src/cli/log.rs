@@ -4,12 +4,12 @@
 use super::CliError;
 use super::args::{DumpArgs, VerifyArgs};
 use super::output::Output;
+use quorate_archive::progress::Meter;
 use quorate_config::meta_properties::Meta;
 use quorate_storage::{
     BatchDump, FileDisk, Listed, RecordDump, VerifyFault, VerifyReport, dump as dump_log,
     reject_foreign_snapshots, verify_dir,
 };
-use quorate_terminal::progress::Meter;
 use serde::Serialize;
 use std::path::Path;
 use std::{fs, io};

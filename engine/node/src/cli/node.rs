@@ -5,22 +5,22 @@ use super::args::{Access, Bootstrap, BootstrapAddresses, DevArgs, FormatArgs, Qu
 use super::connect::load_client_security;
 use super::output::Output;
 use super::voters::{POLL_INTERVAL, print_voters, run_voter_change, sleep_poll_interval};
+use crate::dev::{self as dev, DevOptions, RunningQuorum, VoterLogging};
+use crate::host::run_node;
+use quorate_archive::progress::Meter;
 use quorate_client::ClientError;
 use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
 };
 use quorate_config::{ServerConfig, meta_properties, uuid};
-use quorate_dev::{self as dev, DevOptions, RunningQuorum, VoterLogging};
 use quorate_engine::FileSystem;
 use quorate_engine::machine::{io_engine, mount};
 use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
 use quorate_engine::start::server::Purpose;
-use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_security::{BackupAccessSummary, prepare_restore, require_acl_file};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
-use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, getppid, kill_process, pidfd_open};

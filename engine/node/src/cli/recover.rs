@@ -17,6 +17,7 @@ mod proof;
 use super::args::RecoverArgs;
 use super::error::{CliError, Failure, RecoverError};
 use super::output::Output;
+use quorate_archive::progress::Meter;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::{DIVERGENCE_MARKER_FILE, FROM_QUORUM, Meta, MetaError};
 use quorate_config::{ServerConfig, uuid};
@@ -30,7 +31,6 @@ use quorate_storage::{
     DirLock, GapRule, RecoveryError, ReplacementLog, SurvivingLog, finish_swap,
     is_swap_interrupted, lock_dir, lock_log_dir,
 };
-use quorate_terminal::progress::Meter;
 use quorate_wire::KRAFT_VERSIONS;
 use std::collections::BTreeSet;
 use std::fmt::Display;

@@ -13,12 +13,12 @@ use super::CliError;
 use super::args::{AclCommand, CertsArgs, RuleArgs, UserArgs, UserCommand};
 use super::node::unix_time_secs;
 use super::output::print_lines;
+use crate::dev::certs::Authority;
 pub(super) use copy::copy_user_and_acl_files;
 pub(super) use log::migrate_files_to_log;
 use nodes::list_from_any_node;
 use quorate_client::Client;
 use quorate_client::access::{exactly, list_rules, list_users, listed_user};
-use quorate_dev::certs::Authority;
 use quorate_security::change::user_changes_from_request;
 use quorate_security::{
     Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, Users, change_file,

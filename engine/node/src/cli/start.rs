@@ -8,6 +8,7 @@
 use super::archive;
 use super::args::{StartArgs, StartCommand};
 use super::error::Failure;
+use crate::host::{ProcessRestarter, run_node};
 use quorate_config::format::FormatError;
 use quorate_config::keys::{self, Key};
 use quorate_config::sources::Sources;
@@ -15,7 +16,6 @@ use quorate_config::{ServerConfig, parse_remotes, parse_voters};
 use quorate_engine::loops::raft_loop::LoopError;
 use quorate_engine::start::restore::{self, RestoreSource};
 use quorate_engine::start::server::{Purpose, ServerError};
-use quorate_host::{ProcessRestarter, run_node};
 use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, absolute};
 
@@ -60,7 +60,7 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
             path.display()
         )),
         ServerError::Format(FormatError::LogMissing { .. })
-            if let Some(stored) = quorate_dev::stored_topic(&dir) =>
+            if let Some(stored) = crate::dev::stored_topic(&dir) =>
         {
             Failure::Refused(format!(
                 "the log in {} has the topic {stored}, and quorum.topic.name differs. Start the \

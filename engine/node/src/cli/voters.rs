@@ -8,7 +8,7 @@ use super::output::Output;
 use quorate_client::{
     Client, QuorumInfo, ReassignmentTracker, TargetInfo, TargetWait, format_node_ids,
 };
-use quorate_problems::{ProblemKind, describe};
+use quorate_wire::problems::{ProblemKind, describe};
 use std::time::Duration;
 
 /// The interval at which a waiting command polls the quorum.

@@ -6,10 +6,10 @@
 //! dropped. A response also proves that the loop is making progress, which is the basis of
 //! `/livez`.
 
-use quorate_problems::majority::LostMajority;
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
+use quorate_replica::problems::majority::LostMajority;
 use quorate_replica::replica::StateMachineReport;
 use quorate_replica::replica::{
     ConsumerGroupReport, KeyIndexStats, LogKeeping, LogSize, SnapshotFailures,

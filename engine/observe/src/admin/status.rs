@@ -6,10 +6,10 @@
 use super::Facts;
 use super::health::Check;
 use super::inquiry::NodeStatus;
-use quorate_problems as problems;
-use quorate_problems::majority::LostMajority;
 use quorate_raft::{Instant, NodeId, ReplicaDescription, Role};
+use quorate_replica::problems::majority::LostMajority;
 use quorate_wire::describe_quorum::DescribedProblem;
+use quorate_wire::problems;
 use serde::Serialize;
 
 /// The response body of `/api/status`.

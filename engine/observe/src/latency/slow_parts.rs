@@ -1,8 +1,8 @@
 //! The slow parts of a quorum, as the log, `quorate quorum describe` and the status page name them.
 
 use super::millis::format_millis;
-use quorate_problems::throttle::Throttle;
 use quorate_raft::{Instant, NodeId, Part};
+use quorate_wire::problems::throttle::Throttle;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! Reports damaged records on this node and its followers, and low disk space.
 
-use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, OffsetRange, Raft};
 use quorate_replica::replica::{RepairState, Replica};
+use quorate_wire::problems::{Problem, ProblemKind, Problems};
 
 /// The interval at which ongoing problems are reported again, so that they do not expire.
 const REPORT_INTERVAL_MS: u64 = 10_000;

@@ -1,8 +1,8 @@
 //! Reports voters that have returned with a new data directory. They serve requests, so the quorum
 //! looks healthy, but their votes do not count and the next failure may stop it.
 
-use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, Raft, ReplicaKey};
+use quorate_wire::problems::{Problem, ProblemKind, Problems};
 
 const CHECK_INTERVAL_MS: u64 = 500;
 

@@ -11,10 +11,10 @@ use crate::work::batch_check::BatchRules;
 use quorate_net::connection_set::Origin;
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
-use quorate_problems::Problems;
 use quorate_raft::{Endpoint, ErrorCode, Instant, LeaderInfo, NodeId, Role};
 use quorate_security::Guard;
 use quorate_wire::describe_configs::DescribedConfig;
+use quorate_wire::problems::Problems;
 use quorate_wire::{BrokerEndpoint, LeaderIdAndEpoch, Uuid};
 use std::sync::Arc;
 

@@ -11,9 +11,9 @@ use super::broker::Broker;
 use super::refusals::format_node_ids;
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{NodeId, ReplicaDescription};
 use quorate_security::NodeAuthSource;
+use quorate_wire::problems::{Problem, ProblemKind};
 
 /// How long a reassignment is held back before that is a problem. Running voters need a moment to
 /// fetch a new rule.

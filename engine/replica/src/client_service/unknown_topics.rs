@@ -2,9 +2,9 @@
 //!
 //! A Kafka producer expects that its topic will be created, so it waits without a message.
 
-use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant};
 use quorate_wire::metadata::MetadataResponse;
+use quorate_wire::problems::throttle::Throttle;
 
 /// The rate limit. A name is also logged only once in each interval.
 const LOG_LINES_PER_INTERVAL_MAX: u32 = 5;

@@ -4,9 +4,9 @@
 //! as `log.max.bytes`. Records of rejected batches may use the first half of it.
 
 use super::Replica;
+use crate::groups::OFFSET_RETENTION_MS;
 use crate::now::Now;
 use quorate_format::{CommittedOffset, group_members_batch, group_offset_batch};
-use quorate_groups::OFFSET_RETENTION_MS;
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{GroupMembers, GroupOffsets};
 

@@ -1,9 +1,9 @@
 //! Explains why a replica has no leader. The log output, `/readyz` and clients use the same text.
 
 use super::Replica;
-use quorate_problems::Problems;
-use quorate_problems::majority::LostMajority;
+use crate::problems::majority::LostMajority;
 use quorate_raft::{Instant, RestoreGapState, Role};
+use quorate_wire::problems::Problems;
 
 const QUORUM_ALREADY_RESTORED_MESSAGE: &str = "this directory has only a backup, but its quorum \
     exists already: another node still has a log from an earlier restore of that backup, perhaps \

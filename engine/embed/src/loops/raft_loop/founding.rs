@@ -3,10 +3,10 @@
 //! bootstrap rules, only a restored node reports what it waits for.
 
 use super::{LoopError, RaftLoop};
-use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{BootstrapBlocker, Instant, NodeId, PeerRejectionReason, Raft, Voter, VoterSet};
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
+use quorate_wire::problems::{Problem, ProblemKind};
 use std::collections::BTreeSet;
 
 /// Interval between bootstrap checks, and the delay before the first one.

@@ -2,8 +2,8 @@
 
 use super::RaftLoop;
 use crate::loops::history_writer::HistoryFileWriter;
-use quorate_problems::rejected::format_history_id;
 use quorate_replica::Now;
+use quorate_replica::problems::rejected::format_history_id;
 
 impl RaftLoop {
     pub(super) fn handle_history_write_result(&mut self, now: Now) {

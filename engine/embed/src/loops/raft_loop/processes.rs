@@ -6,10 +6,11 @@ use super::departed::DepartedNodeSweep;
 use crate::clone_marker;
 use quorate_net::connection_set::ConnectionId;
 use quorate_observe::metrics::refusal_of;
-use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
 use quorate_raft::{ErrorCode, Instant, Introduction, NodeId, Response, RestoreGapState};
 use quorate_replica::Now;
+use quorate_replica::problems::{refused, rejected};
 use quorate_wire::describe_cluster::VoterSource;
+use quorate_wire::problems::{Problem, ProblemKind, Problems};
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// Interval between reports of unreachable addresses.

@@ -8,7 +8,7 @@
 use crate::thread_group;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::loops::{LoopRegistry, LoopThread};
-use quorate_problems::throttle::Throttle;
+use quorate_wire::problems::throttle::Throttle;
 use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_setaffinity};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};

@@ -8,12 +8,12 @@ use quorate_format::{ConditionSettings, ConditionSupport};
 use quorate_net::Limits;
 use quorate_net::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
 use quorate_net::raft_wire::Identity;
-use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{BootstrapPolicy, DirectoryId, NodeId, Peer, Raft, ReplicaKey};
 use quorate_replica::client_service::{NodeDescription, ServiceOptions};
 use quorate_replica::replica::{ReplicaOptions, segment_bytes_for_quota};
 use quorate_state::driver;
 use quorate_storage::LogConfig;
+use quorate_wire::problems::{Problem, ProblemKind};
 use std::io;
 use std::sync::Arc;
 

@@ -11,11 +11,11 @@
 use crate::cli::backup_source::{BackupSource, LogContent};
 use crate::cli::copy::fetch_local_log_start;
 use crate::cli::error::{CliError, invalid_request};
+use quorate_archive::progress::Meter;
 use quorate_archive::{BatchId, Manifest, NewFile};
 use quorate_client::{Bytes, Client, ClientError, OffsetSpec};
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{ErrorCode, Offset};
-use quorate_terminal::progress::Meter;
 use quorate_wire::fetch_state::FetchStateRequest;
 
 const FETCH_WAIT_MS: i32 = 500;

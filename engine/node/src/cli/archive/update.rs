@@ -11,13 +11,13 @@ use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command, unix_ms};
 use crate::cli::error::{CliError, invalid_request};
 use crate::cli::output::{ignore_broken_pipe, print_lines};
+use crate::host::signals;
+use quorate_archive::progress::Meter;
 use quorate_archive::{ArchiveWriter, BatchId, Head, Manifest, UserCoverage, format_time};
 use quorate_client::Client;
 use quorate_format::{BatchHeader, Cleanup, StateMachineBatch};
-use quorate_host::signals;
 use quorate_raft::ErrorCode;
 use quorate_storage::BackupMetadata;
-use quorate_terminal::progress::Meter;
 use std::time::Duration;
 
 /// The maximum number of attempts. A run starts again if the quorum changes under it.

@@ -62,7 +62,7 @@ impl Quorum {
             Some(value) => parse_addresses(&value.to_string_lossy()).map_err(|fault| {
                 invalid_input_error(format!("${BOOTSTRAP_SERVER_ENV_VAR} is wrong: {fault}"))
             }),
-            None => Ok(BootstrapAddresses(quorate_dev::default_servers())),
+            None => Ok(BootstrapAddresses(crate::dev::default_servers())),
         }
     }
 }

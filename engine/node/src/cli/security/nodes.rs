@@ -5,14 +5,14 @@ use crate::cli::args::{Bootstrap, BootstrapAddresses};
 use crate::cli::connect::{
     client_options, client_security, connect, run_client_command as run_on_quorum,
 };
+use crate::logging;
 use quorate_client::access::{Listed, ask, check_node_identity, listed};
-use quorate_problems::ProblemKind;
 use quorate_raft::NodeId;
 use quorate_security::SecurityError;
-use quorate_terminal::logging;
 use quorate_wire::ApiRequest;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::DescribedProblem;
+use quorate_wire::problems::ProblemKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use super::Guard;
 use crate::node::principal::Principal;
-use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
 use quorate_wire::ApiKey;
+use quorate_wire::problems::throttle::Throttle;
 use quorate_wire::right::{Resource, Right};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
