@@ -5,8 +5,8 @@
 
 use crate::blocking_client::BlockingClient;
 use quorate_properties::text_of;
-use quorate_raft::{ErrorCode, NodeId};
 use quorate_security::{ClientSecurity, Hash, SecurityError, format_acl_line};
+use quorate_types::{ErrorCode, NodeId};
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::DeleteAclsFilter;
 use quorate_wire::describe_acls::DescribeAclsRequest;

@@ -2,7 +2,7 @@
 
 use crate::key_error::KeyError;
 use crate::sentence::debug_as_display;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::fmt;
 use std::ops::Range;
 

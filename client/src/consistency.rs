@@ -20,7 +20,7 @@
 //! - A restarted node of those releases cannot show that its log was not rolled back.
 
 use crate::session::{FetchSpec, FetchedRecords};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 
 /// What the responses so far say about a reader's state.
 #[derive(Default)]

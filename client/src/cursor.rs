@@ -10,7 +10,7 @@ use crate::key_error::KeyError;
 use crate::session::{FetchSpec, FetchedRecords, SeenLog};
 use bytes::{Buf, Bytes};
 use quorate_format::{BatchError, Decompressor, Record, batches};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 use quorate_wire::fetch::{KEY_PREFIX_BYTES_MAX, KeyFilter};
 use quorate_wire::get_key::GetKeyResponse;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use crate::session::Session;
 use crate::successor::{NEW_LEADER_PROBE_DELAY, NewLeaderDetector, poll_any};
 use crate::task::lock_ignoring_poison;
 use crate::transport::{Dialer, Transport};
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::{ApiKey, ListenerKind};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, OnceLock};

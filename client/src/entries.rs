@@ -7,7 +7,7 @@ use quorate_format::{
     BATCH_BYTES_MAX, BatchBuilder, BatchError, BatchHeader, Decompressor, Header, NewRecord,
     TTL_HEADER, TTL_RANGE_MS,
 };
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::get_key::GetKeyResponse;
 use std::time::Duration;
 

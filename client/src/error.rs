@@ -3,7 +3,7 @@
 use crate::outbound::{OutboundError, UnsupportedVersion};
 use crate::sentence::debug_as_display;
 use quorate_format::FailedCondition;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::ApiKey;
 use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use crate::error::ClientError;
 use crate::sentence::debug_as_display;
 use quorate_format::{BatchError, FailedCondition};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 use std::sync::Arc;
 
 /// An error from an append or a key-value call. Nothing was stored unless the error is

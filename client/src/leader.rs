@@ -3,7 +3,7 @@
 
 use crate::error::{Address, ClientError, WrongClusterError};
 use crate::transport::Transport;
-use quorate_raft::{Epoch, ErrorCode, NodeId};
+use quorate_types::{Epoch, ErrorCode, NodeId};
 use quorate_wire::describe_cluster::{
     DescribeClusterRequest, DescribeClusterResponse, ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER,
 };

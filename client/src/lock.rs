@@ -48,7 +48,7 @@ use crate::pipeline::Pipelines;
 use attempt::{CancelledAttempts, PendingCall};
 use cleanup::LockCleanup;
 use keys::{LockKeys, LockRequest, TTL_RANGE};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use registry::LockRegistry;
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,8 +6,8 @@
 //! arrive in the same order. The owner moves the bytes and handles timeouts and retries.
 
 use bytes::Bytes;
-use quorate_raft::ErrorCode;
 use quorate_security::{ClientLogin, Speaker};
+use quorate_types::ErrorCode;
 use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerProcess};
 use quorate_wire::frame::{FRAME_BYTES_MAX, FrameError, FrameReader, write_frame};
 use quorate_wire::sasl_authenticate::SaslAuthenticateRequest;

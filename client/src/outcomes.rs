@@ -1,7 +1,7 @@
 //! Argument and result types of produce, fetch and offset queries.
 
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 
 /// The acknowledgement of a committed batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

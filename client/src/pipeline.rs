@@ -38,7 +38,7 @@ use crate::session::{FetchSpec, FetchedRecords};
 use crate::task::{Task, lock_ignoring_poison};
 use bytes::Bytes;
 use queue::{CallFuture, Queue};
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
 use quorate_wire::renewal::{RenewalRequest, RenewedKey};

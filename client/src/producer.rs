@@ -8,7 +8,7 @@ use quorate_format::{
     BATCH_BYTES_MAX, BatchBuilder, BatchHeader, Header, NewRecord, copy_with_producer_fields,
     set_dedup_floor_offset,
 };
-use quorate_raft::Offset;
+use quorate_types::Offset;
 
 /// Number of recent batches per producer that the log remembers for deduplication.
 pub(crate) const DEDUP_WINDOW_BATCHES: usize = 5;

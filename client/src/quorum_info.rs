@@ -1,6 +1,6 @@
 //! The leader's view of the quorum, in types that are independent of the protocol version.
 
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribedReplica, DescribedTarget,
 };

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorate_format::{
     BatchBuilder, BatchError, BatchHeader, Decompressor, NewRecord, Record, batches, keyed_records,
 };
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Builds a batch with one record per value, stamped with the current time. A batch commits
@@ -87,7 +87,7 @@ pub(crate) fn has_header(batch: &[u8], is_wanted: impl Fn(&[u8]) -> bool) -> boo
 mod tests {
     use super::*;
     use quorate_format::stamp;
-    use quorate_raft::Epoch;
+    use quorate_types::Epoch;
 
     #[test]
     fn read_records_starts_at_the_given_offset_and_skips_control_batches() {

@@ -2,7 +2,7 @@
 
 use crate::blocking_client::BlockingClient;
 use crate::{Client, ClientError, ClientOptions, ClientSecurity, ListenerKind, Search};
-use quorate_raft::Endpoint;
+use quorate_types::Endpoint;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::io;
 use std::sync::{Mutex, PoisonError};

@@ -63,7 +63,7 @@ pub(crate) fn split_into_requests(mut keys: &[RenewedKey]) -> Vec<Vec<RenewedKey
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_raft::Offset;
+    use quorate_types::Offset;
 
     #[test]
     fn requests_respect_both_limits_and_keep_pairs_together() {

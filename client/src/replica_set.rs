@@ -13,7 +13,7 @@ use crate::leader::ClusterView;
 use crate::pool::SessionPool;
 use crate::retry::jittered;
 use crate::task::lock_ignoring_poison;
-use quorate_raft::NodeId;
+use quorate_types::NodeId;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, Once};
 use std::time::Duration;

@@ -18,7 +18,7 @@ use crate::replica_set::{Failure, Replica, ReplicaSet};
 use crate::session::{FetchSpec, FetchedRecords, Session};
 use crate::successor::NewLeaderDetector;
 use crate::transport::Transport;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::ListenerKind;
 use std::io;
 use std::iter::from_fn;

@@ -10,7 +10,7 @@ use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
 use bytes::Bytes;
 use quorate_format::{Decompressor, EXPIRY_OFF_MESSAGE, TTL_HEADER};
-use quorate_raft::{ErrorCode, NodeId, Offset};
+use quorate_types::{ErrorCode, NodeId, Offset};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumResponse, DescribeQuorumTopic,

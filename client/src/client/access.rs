@@ -3,7 +3,7 @@
 use crate::retry::Retry;
 use crate::session::Session;
 use crate::{Client, ClientError};
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::ApiKey;
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,

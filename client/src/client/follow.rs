@@ -18,7 +18,7 @@ use crate::pipeline::ReadPriority;
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use crate::retry::{BACKOFF_MAX, jittered};
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::collections::HashMap;
 use std::fmt;
 use std::future::poll_fn;

@@ -3,7 +3,7 @@
 use crate::retry::Retry;
 use crate::session::Session;
 use crate::{Client, ClientError};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use quorate_wire::describe_groups::{

@@ -3,7 +3,7 @@
 use crate::clock::BootInstant;
 use crate::entries::{Change, Entry, Listing};
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

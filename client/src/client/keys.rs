@@ -9,7 +9,7 @@ use crate::pipeline::{Append, ReadPriority, WriteClass};
 use crate::renewal::Renewal;
 use bytes::Bytes;
 use quorate_format::BATCH_BYTES_MAX;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::renewal::RenewedKey;
 use std::sync::Arc;
 use std::time::Duration;

@@ -16,7 +16,7 @@ use crate::pipeline::ReadPriority;
 use crate::replicas;
 use crate::session::{FetchSpec, FetchedRecords};
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::fetch::KEY_PREFIX_BYTES_MAX;
 use quorate_wire::get_key::GetKeyResponse;
 use std::collections::BTreeMap;

@@ -24,7 +24,7 @@ use crate::lock::{
 };
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::mem::{replace, take};

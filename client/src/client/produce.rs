@@ -7,7 +7,7 @@ use crate::producer::{Producer, assign_producer_sequences};
 use crate::retry::Retry;
 use crate::session::Session;
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::ApiKey;
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! And the leader describes its newest voters, also before they are committed.
 
 use crate::quorum_info::{QuorumInfo, ReplicaInfo};
-use quorate_raft::{Epoch, NodeId, Offset};
+use quorate_types::{Epoch, NodeId, Offset};
 use std::collections::BTreeSet;
 
 /// A voter is suspected of having a new data directory if an observer with the same node id fetched

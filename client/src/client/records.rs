@@ -9,7 +9,7 @@ use crate::outcomes::OffsetSpec;
 use bytes::Bytes;
 use futures_core::{FusedStream, Stream};
 use quorate_format::Record;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::ApiKey;
 use std::fmt;
 use std::future::poll_fn;

@@ -7,7 +7,7 @@ use crate::fetcher::LONG_POLL_MS;
 use crate::key_error::KeyError;
 use crate::retry::{BACKOFF_MAX, jittered};
 use crate::task::{Task, task_dropped_error};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::watch;

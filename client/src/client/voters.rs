@@ -4,7 +4,7 @@ use crate::quorum_info::QuorumInfo;
 use crate::retry::Retry;
 use crate::session::Session;
 use crate::{Client, ClientError};
-use quorate_raft::{DirectoryId, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, ErrorCode, NodeId};
 use quorate_wire::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignedPartition,

@@ -8,7 +8,7 @@ use crate::entries::Change;
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
 use futures_core::{FusedStream, Stream};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::fmt;
 use std::future::poll_fn;
 use std::ops::Range;

@@ -7,7 +7,7 @@ use super::{LeaderDiscovery, NO_LEADER_DIAGNOSIS_DELAY};
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::transport::Transport;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::ApiKey;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};

@@ -24,7 +24,7 @@ use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
 use crate::task::Task;
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};

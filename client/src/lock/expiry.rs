@@ -11,7 +11,7 @@ use super::keys::{Heartbeat, LockKeys, LockState};
 use super::wakeup::{KeyChangeWait, POLL_INTERVAL};
 use crate::entries::Lookup;
 use crate::key_error::KeyError;
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 use std::time::Duration;
 use tokio::time::Instant;
 

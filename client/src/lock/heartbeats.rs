@@ -13,7 +13,7 @@ use crate::clock::BootInstant;
 use crate::entries::Condition;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;

@@ -10,7 +10,7 @@ use crate::entries::Condition;
 use crate::key_error::KeyError;
 use crate::pipeline::CommitTracker;
 use crate::task::Task;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

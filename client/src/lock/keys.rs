@@ -20,7 +20,7 @@ use crate::entries::{Condition, Entry, Lookup, Write};
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, ReadPriority, WriteClass};
 use bytes::Bytes;
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 use quorate_wire::renewal::RenewedKey;
 use std::ops::RangeInclusive;
 use std::sync::Arc;

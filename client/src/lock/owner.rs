@@ -6,7 +6,7 @@ use super::wakeup::{KeyChangeWait, KeyChangeWatcher};
 use crate::key_error::KeyError;
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::fmt;
 use std::time::Duration;
 

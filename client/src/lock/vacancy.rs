@@ -6,7 +6,7 @@
 //! the live ones and the number of reads low. A wrong skip costs a waiter only its place.
 
 use super::keys::LockState;
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -8,7 +8,7 @@ use crate::entries::{Change, Lookup};
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use quorate_format::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, Codec, NewRecord,
     is_condition_header, keyed_records, validate_and_detect_conditions,
 };
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 

@@ -5,7 +5,7 @@ use super::form::MergePolicy;
 use super::queue::{Call, Queue};
 use crate::producer::Producer;
 use quorate_format::{BATCH_HEADER_BYTES, Codec, compress_batch};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::sync::Arc;
 
 pub(super) type WriteCall = Call<Append, Offset>;

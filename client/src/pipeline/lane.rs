@@ -35,7 +35,7 @@ use crate::retry::{BACKOFF_MIN, jittered};
 use crate::session::Session;
 use bytes::Bytes;
 use quorate_format::{Codec, set_dedup_floor_offset};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::Arc;

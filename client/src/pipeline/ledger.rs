@@ -16,7 +16,7 @@
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
 use crate::task::{lock_ignoring_poison, task_dropped_error};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
 use std::ops::Range;

@@ -16,7 +16,7 @@ use crate::renewal::Renewal;
 use crate::retry::{BACKOFF_MIN, jittered};
 use crate::session::{FetchSpec, FetchedRecords, Session};
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::ApiResponse;
 use quorate_wire::get_key::GetKeyResponse;
 use quorate_wire::renewal::RenewalRequest;

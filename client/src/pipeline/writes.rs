@@ -6,7 +6,7 @@ use super::lane::{WriteClass, WriteLane};
 use super::queue::Queue;
 use crate::error::ClientError;
 use crate::session::Session;
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use quorate_wire::ApiResponse;
 use quorate_wire::hints::is_committed_rejection;
 use std::collections::VecDeque;

@@ -6,8 +6,10 @@ use crate::message::{Lag, LeaderInfo};
 use crate::replication::arrival::RESPONSE_RATE_MIN;
 use crate::transfer::HandOver;
 use crate::transfer::trouble::DiskTrouble;
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, Peer, ReplicaKey, VoterSet};
 use alloc::vec::Vec;
+use quorate_types::{
+    Endpoint, Epoch, EpochStart, Instant, NodeId, Offset, Peer, ReplicaKey, VoterSet,
+};
 
 /// The configuration of a replica: its identity, its peers and its timeouts.
 #[derive(Clone, Debug)]
@@ -93,15 +95,6 @@ impl Config {
             seed: 1,
         }
     }
-}
-
-/// The first offset of an epoch in the log, as `leader-epoch-checkpoint` keeps it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EpochStart {
-    /// The leader epoch.
-    pub epoch: Epoch,
-    /// The offset of the first record in the epoch.
-    pub start_offset: Offset,
 }
 
 /// Returns the epoch start offsets of a log after it is cut down to the range `start..end`.

@@ -5,7 +5,7 @@ use crate::identity::Introduction;
 use crate::output::Role;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
 use crate::replication::progress::Progress;
-use crate::types::{Instant, NodeId, ReplicaKey};
+use quorate_types::{Instant, NodeId, ReplicaKey};
 
 impl Raft {
     /// Records a Fetch from another node that uses the leader's node id, so that operators can see

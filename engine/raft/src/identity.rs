@@ -48,14 +48,13 @@ pub(crate) mod rollback;
 pub(crate) mod stamp;
 pub(crate) mod unlisted;
 
-use crate::error_code::ErrorCode;
 use crate::identity::stamp::SenderMetadata;
 use crate::message::Request;
 use crate::output::{Outputs, RequestToken};
 use crate::raft::Raft;
-use crate::types::{DirectoryId, Endpoint, Epoch, Instant, NodeId, ReplicaKey};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use quorate_types::{DirectoryId, Endpoint, Epoch, ErrorCode, Holder, Instant, NodeId, ReplicaKey};
 
 /// The time within which a live process is expected to reconnect after its connection closes.
 const RECONNECT_GRACE_MS: u64 = 100;
@@ -105,18 +104,6 @@ pub struct Introduction {
     pub kraft_version: i16,
     /// Whether the process can catch up from a snapshot.
     pub loads_snapshots: bool,
-}
-
-/// The process that currently acts as a given voter. Voters persist and exchange these entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Holder {
-    /// The node id of the voter.
-    pub id: NodeId,
-    /// The voter's data directory. If undefined, the voter id is vacant and no process may act for
-    /// it.
-    pub directory_id: DirectoryId,
-    /// The id of the process's current run, or 0 if it did not send one.
-    pub start: u64,
 }
 
 /// Why a process is refused.

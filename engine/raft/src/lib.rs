@@ -101,7 +101,6 @@ extern crate alloc;
 mod config;
 mod describe;
 mod election;
-mod error_code;
 mod identity;
 mod membership;
 mod message;
@@ -120,17 +119,15 @@ mod settle;
 mod speed;
 mod startup;
 mod transfer;
-mod types;
 
 pub use config::*;
 pub use election::epoch_bound::EPOCH_LEAP_MAX;
-pub use error_code::*;
 pub use identity::bootstrap::{BootstrapBlocker, BootstrapPolicy};
 pub use identity::gap::RestoreGapState;
 pub use identity::gap_clock::{
     ms_until_clock_passes_epoch, restore_position_from_clock, restore_position_from_epoch,
 };
-pub use identity::history::{BOOTSTRAP_RECORDS_END_MAX, HistoryId, HistoryWrite, StoredHistory};
+pub use identity::history::{BOOTSTRAP_RECORDS_END_MAX, HistoryWrite, StoredHistory};
 pub use identity::name::{QuorumNameHashes, hash_quorum_name};
 pub use identity::rollback::{CommittedEpoch, EPOCH_CHECKSUMS_AT_STARTUP, EpochChecksum};
 pub use identity::stamp::{
@@ -138,20 +135,16 @@ pub use identity::stamp::{
 };
 pub use identity::*;
 pub use membership::discovery::is_probe_peer_id;
-pub use membership::formats::{
-    LOG_ACCESS_CONTROL_FLAG, LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_CONDITIONAL_APPENDS,
-    LOG_VERSION_EXPIRY, LOG_VERSION_MAX, combine_log_versions, log_version_number,
-};
 pub use membership::voters::{Reassignment, VotersRecord};
 pub use membership::{VoterChange, VoterChangeError};
 pub use message::*;
 #[cfg(feature = "mutants")]
 pub use mutant::{Guard, Mutant};
 pub use output::*;
+pub use quorate_types::*;
 pub use raft::Raft;
 pub use replication::arrival::RESPONSE_RATE_MIN;
 pub use replication::confirm::ConfirmationRound;
-pub use replication::pacer::Pacer;
 pub use replication::pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use replication::snapshot::{ANY_EPOCH, StoredSnapshot};
 pub use replication::standing::Standing;
@@ -168,4 +161,3 @@ pub use transfer::HandOver;
 pub use transfer::slow_disk::SlowDisk;
 pub use transfer::trouble::{DiskTrouble, OffsetRange};
 pub use transfer::{FASTER_VOTER_REASON, PREFERRED_VOTER_REASON};
-pub use types::*;

@@ -36,8 +36,8 @@ use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::roles::leader::Leader;
 use crate::transfer::TransferCause;
-use crate::types::{Endpoint, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
+use quorate_types::{Endpoint, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 
 /// One change of the voters (KIP-853).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,11 +4,11 @@
 //! concerns the quorum's single log. Messages contain no record data. A Fetch response only
 //! specifies a range, and the driver attaches the bytes.
 
-use crate::error_code::ErrorCode;
-use crate::identity::Holder;
 use crate::transfer::trouble::DiskTrouble;
-use crate::types::{Endpoint, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{
+    Endpoint, Epoch, ErrorCode, Holder, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
+};
 
 /// A request that one replica sends another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -328,15 +328,4 @@ pub struct FetchSnapshotResponse {
     pub position: i64,
     /// The size of the received chunk, in bytes. The sender sets it to 0.
     pub bytes: u64,
-}
-
-/// The offset range and epoch of a record batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BatchMeta {
-    /// Offset of the first record.
-    pub base_offset: Offset,
-    /// Offset after the last record (exclusive).
-    pub end_offset: Offset,
-    /// The leader epoch of the batch (`partitionLeaderEpoch`).
-    pub epoch: Epoch,
 }

@@ -4,7 +4,6 @@
 //! [`Raft::is_mutant`] is a constant `false` and the code is compiled out.
 #![cfg_attr(not(feature = "mutants"), allow(dead_code))]
 
-#[cfg(feature = "mutants")]
 use crate::membership::voters::VoterSetHistory;
 #[cfg(feature = "mutants")]
 use crate::output::{Outputs, Role};
@@ -12,10 +11,10 @@ use crate::raft::Raft;
 #[cfg(feature = "mutants")]
 use crate::raft::State;
 #[cfg(feature = "mutants")]
-use crate::types::Instant;
-use crate::types::Offset;
 #[cfg(feature = "mutants")]
 use alloc::vec::Vec;
+#[cfg(feature = "mutants")]
+use quorate_types::{Instant, Offset};
 
 /// A deliberate protocol bug that the simulator can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

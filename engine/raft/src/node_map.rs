@@ -1,8 +1,8 @@
 //! A small map keyed by node id. It uses a vector, because these maps are iterated on the hot path,
 //! where a tree is slow.
 
-use crate::types::NodeId;
 use alloc::vec::Vec;
+use quorate_types::NodeId;
 
 /// A map from node ids to values, stored as a vector sorted by id.
 #[derive(Clone, Debug)]

@@ -6,8 +6,8 @@
 
 use crate::membership::voters::VotersRecord;
 use crate::message::{FetchResponse, FetchSnapshotResponse, Request, Response};
-use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 
 /// An opaque id, chosen by the driver, that links an incoming request to its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,17 +25,6 @@ pub struct Generation(pub u64);
 /// The sequence number of a write to the quorum-state file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ElectionSeq(pub u64);
-
-/// The epoch, leader and vote, as persisted in the quorum-state file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ElectionState {
-    /// Latest known epoch.
-    pub epoch: Epoch,
-    /// The leader of the latest epoch, if known.
-    pub leader_id: Option<NodeId>,
-    /// The candidate that this replica voted for in the latest epoch, if any.
-    pub voted: Option<ReplicaKey>,
-}
 
 /// The role of a replica, using Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -3,9 +3,7 @@
 //! Inputs are only dispatched here. Each role and message type has its own module, and `settle` has
 //! the work that follows each input.
 
-use crate::config::{
-    Appended, Config, EpochStart, Following, NotLeader, QuorumDescription, RequestFailure,
-};
+use crate::config::{Appended, Config, Following, NotLeader, QuorumDescription, RequestFailure};
 use crate::election::failure_detector::ResponseDelayStats;
 use crate::election::patience::ElectionWriteWait;
 use crate::election::persistence::ElectionStateWriter;
@@ -37,11 +35,11 @@ use crate::roles::resigned::Resigned;
 use crate::roles::unattached::Unattached;
 use crate::transfer::eligibility::LeaderEligibility;
 use crate::transfer::fastest::SpeedState;
-use crate::types::{
-    Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, VoterSet,
-};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use quorate_types::{
+    Endpoint, Epoch, EpochStart, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, VoterSet,
+};
 
 /// The lowest epoch that is rejected, which leaves room to increment an epoch within an `i32`.
 /// Elections never get this far, so a peer that sends it is faulty or malicious.

@@ -1,10 +1,11 @@
 //! Functions that are kept for API compatibility with release 0.2.0.
 
 use crate::{
-    BatchMeta, Config, ElectionState, Instant, Introduction, LogState, NodeId, Outputs, Raft,
-    Request, RequestId, RequestToken, Response, StoredState, VotersRecord,
+    Config, Instant, Introduction, LogState, NodeId, Outputs, Raft, Request, RequestId,
+    RequestToken, Response, StoredState, VotersRecord,
 };
 use alloc::vec::Vec;
+use quorate_types::{BatchMeta, ElectionState};
 
 #[doc(hidden)]
 impl Raft {

@@ -22,7 +22,6 @@ pub(crate) mod fetch_size;
 pub(crate) mod keep_alive;
 pub(crate) mod log_view;
 pub(crate) mod observer_share;
-pub(crate) mod pacer;
 pub(crate) mod pipeline;
 pub(crate) mod progress;
 pub(crate) mod quorum;

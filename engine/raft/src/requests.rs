@@ -9,7 +9,7 @@ use crate::membership::discovery::is_probe_peer_id;
 use crate::node_map::NodeMap;
 use crate::output::RequestId;
 use crate::rng::Rng;
-use crate::types::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 
 /// The type of an outgoing request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

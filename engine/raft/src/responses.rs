@@ -5,14 +5,13 @@
 //! current epoch reaches the role's handler.
 
 use crate::config::RequestFailure;
-use crate::error_code::ErrorCode;
 use crate::identity::stamp::SenderMetadata;
 use crate::membership::voters::VotersRecord;
-use crate::message::{BatchMeta, EpochResponse, FetchResponse, LeaderInfo, Response, VoteResponse};
+use crate::message::{EpochResponse, FetchResponse, LeaderInfo, Response, VoteResponse};
 use crate::output::{Outputs, RequestId};
 use crate::raft::{Raft, State};
 use crate::requests::RequestKind;
-use crate::types::{Instant, NodeId};
+use quorate_types::{BatchMeta, ErrorCode, Instant, NodeId};
 
 impl Raft {
     pub(crate) fn dispatch_response(

@@ -11,8 +11,8 @@ use crate::output::{Output, Outputs, RequestId};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
-use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 
 impl Raft {
     pub(crate) fn send_requests(&mut self, now: Instant, out: &mut Outputs) {

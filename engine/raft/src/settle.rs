@@ -4,16 +4,17 @@
 //! the responses that have become durable, and sends pending requests. Role changes go through
 //! `enter_role`, which checks them against the transition table.
 
-use crate::error_code::ErrorCode;
 use crate::identity::gap::RestoreGapState;
 use crate::mutant::Mutant;
-use crate::output::{ElectionState, Output, Outputs, Role};
+use crate::output::{Output, Outputs, Role};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::replication::progress::Progress;
 use crate::roles::transitions::is_legal_transition;
 use crate::roles::unattached::Unattached;
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{
+    ElectionState, Endpoint, Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey,
+};
 
 impl Raft {
     /// Runs after every input to release durable responses, fire timers and send requests. Queued

@@ -4,17 +4,17 @@ use crate::config::{Config, LogState};
 use crate::election::patience::ElectionWriteWait;
 use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
+use crate::identity::Introduction;
 use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
 use crate::identity::history::{HistoryWrite, LogIdentityTracker, StoredHistory};
 use crate::identity::rollback::EpochChecksum;
 use crate::identity::unlisted::EarlyContacts;
-use crate::identity::{Holder, Introduction};
 use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
 use crate::membership::formats::LogFormatVersions;
 use crate::membership::voters::{VoterSetHistory, VotersRecord};
 use crate::mutant::InjectedBug;
-use crate::output::{ElectionState, Outputs};
+use crate::output::Outputs;
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::replication::arrival::TransferRateMeter;
 use crate::replication::fetch_size::FetchSizeLimit;
@@ -24,8 +24,8 @@ use crate::rng::Rng;
 use crate::roles::follower::Follower;
 use crate::roles::unattached::Unattached;
 use crate::transfer::eligibility::LeaderEligibility;
-use crate::types::{Epoch, Instant, Offset};
 use alloc::vec::Vec;
+use quorate_types::{ElectionState, Epoch, Holder, Instant, Offset};
 
 /// The stored state that a replica starts with.
 #[derive(Debug)]

@@ -31,7 +31,6 @@ mod key_index;
 pub(crate) mod slow_disk;
 pub(crate) mod trouble;
 
-use crate::error_code::ErrorCode;
 use crate::message::{EndQuorumEpochRequest, Response};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
@@ -42,8 +41,8 @@ use crate::speed::rule::FastestLeaderRule;
 use crate::transfer::election_cost::FlushTimer;
 use crate::transfer::slow_disk::{FlushLag, SlowDisk};
 use crate::transfer::trouble::Severity;
-use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 
 /// The reason that a leader gives when it resigns for a voter that would commit much faster.
 pub const FASTER_VOTER_REASON: &str = "another voter would commit faster";

@@ -1,6 +1,6 @@
 //! Rate-limits the snapshot thread with a [`Pacer`].
 
-use quorate_raft::Pacer;
+use quorate_types::Pacer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -49,7 +49,7 @@ impl SnapshotPace {
     pub fn pass(&mut self, bytes: u64) {
         let mut unspent = bytes;
         loop {
-            let now = quorate_raft::Instant(self.started_at.elapsed().as_nanos() as u64);
+            let now = quorate_types::Instant(self.started_at.elapsed().as_nanos() as u64);
             let appended = self.appended_bytes.get();
             if appended > self.last_seen_appended_bytes {
                 self.pacer

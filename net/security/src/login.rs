@@ -13,7 +13,7 @@ pub(crate) mod users;
 use crate::SecurityError;
 use crate::login::scram::{Hash, ServerExchange};
 use crate::login::users::{CredentialStore, Users};
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use std::fmt;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,7 @@
 //! APIs kept only for compatibility with release 0.2.0.
 
 use crate::{ConnectionSecurity, Gate, Guard, Login, NodeSettings, SecurityError, Verdict};
-use quorate_raft::{ErrorCode, Instant, NodeId};
+use quorate_types::{ErrorCode, Instant, NodeId};
 use quorate_wire::apis::refusals::denied_records;
 use quorate_wire::metadata::{MetadataRequest, MetadataTopicRequest};
 use quorate_wire::problems::Problems;

@@ -3,7 +3,7 @@
 use crate::SecurityError;
 use crate::login::Mechanism;
 use crate::login::account::Account;
-use quorate_raft::{Endpoint, NodeId};
+use quorate_types::{Endpoint, NodeId};
 use quorate_wire::ListenerKind;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -5,7 +5,7 @@ use crate::right::Operation::{
     self, Alter, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs, Read, Write,
 };
 use crate::right::{Resource, Right};
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use std::fmt;
 use std::ops::RangeInclusive;
 

@@ -12,7 +12,7 @@ use crate::codec::refusal::RequestRejection;
 use crate::messages::{self, api_table};
 use crate::{ApiKey, DecodeError, EncodeError, ListenerKind, Reader, RequestHeader, Writer};
 use bytes::Bytes;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 

@@ -6,7 +6,7 @@
 
 use crate::api_versions::{ApiVersionsRequest, ApiVersionsResponse, SupportedFeature};
 use crate::produce::ProduceResponse;
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 
 /// The name under which Quorate's client introduces itself (KIP-511).
 pub const SOFTWARE_NAME: &str = "quorate";

@@ -12,7 +12,7 @@
 pub mod throttle;
 
 use crate::describe_quorum::DescribedProblem;
-use quorate_raft::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use throttle::Throttle;

@@ -14,8 +14,8 @@ use crate::time::{format_time, now_ms};
 use quorate_format::{
     BatchError, BatchHeader, Cleanup, KeyedRecord, StateMachineBatch, StateMachineRecord, batches,
 };
-use quorate_raft::{Epoch, Offset};
 use quorate_storage::{Backup, BackupMetadata, SupersededRecords};
+use quorate_types::{Epoch, Offset};
 use std::path::Path;
 
 /// A backup that is about to be written from an archive.

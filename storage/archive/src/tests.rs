@@ -3,8 +3,8 @@
 use crate::check::{CHECKED_BYTES_MAX, CHECKED_FILES_MAX};
 use crate::{ArchiveWriter, Manifest};
 use quorate_format::LoggedVoters;
-use quorate_raft::Offset;
 use quorate_storage::{BackupMetadata, DerivedState, ProducerLimits};
+use quorate_types::Offset;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;

@@ -17,7 +17,7 @@
 use crate::batch::BatchHeader;
 use crate::control::{control_batch, first_control_record_value, no_op_batch_at_offset};
 use bytes::{Buf, BufMut, Bytes};
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 
 const ACCESS_RECORD_TYPE: i16 = 10_008;
 

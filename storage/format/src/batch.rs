@@ -19,7 +19,7 @@
 //! | 61 | | records | |
 
 use crate::crc::crc32c;
-use quorate_raft::{BatchMeta, Epoch, ErrorCode, Offset};
+use quorate_types::{BatchMeta, Epoch, ErrorCode, Offset};
 use std::fmt;
 use std::ops::Range;
 

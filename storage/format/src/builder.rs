@@ -6,7 +6,7 @@ use crate::record::read_nullable_bytes;
 use crate::varint::{
     put_signed, put_unsigned, read_zigzag_i32, read_zigzag_i64, signed_encoded_len,
 };
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 
 /// A record header: a key and an optional value.
 pub type Header<'a> = (&'a str, Option<&'a [u8]>);

@@ -11,7 +11,7 @@
 use crate::control::{control_batch, first_control_record_value};
 use crate::policy::{PolicyError, parse_numeric_setting};
 use bytes::{Buf, BufMut};
-use quorate_raft::{Epoch, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_EXPIRY, Offset};
+use quorate_types::{Epoch, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_EXPIRY, Offset};
 
 const CONDITION_SETTINGS_RECORD_TYPE: i16 = 10_002;
 

@@ -3,7 +3,7 @@
 //! Numbers are decimal text, so that every Kafka client can write them. `docs/keys.md` says when
 //! each condition holds.
 
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::{fmt, str};
 
 /// The name prefix of record headers that make an append conditional. Matching ignores case, so

@@ -16,7 +16,7 @@ use crate::batch::BatchHeader;
 use crate::builder::{BatchBuilder, NewRecord};
 use crate::record::{Record, records};
 use crate::varint::{put_unsigned, read_unsigned};
-use quorate_raft::{Epoch, NodeId, Offset};
+use quorate_types::{Epoch, NodeId, Offset};
 
 const LEADER_CHANGE_RECORD_TYPE: i16 = 2;
 const SNAPSHOT_HEADER_RECORD_TYPE: i16 = 3;

@@ -4,7 +4,7 @@
 //! ascending (Kafka's `LeaderEpochCheckpointFile`).
 
 use crate::{FileFormatError, malformed_file_error};
-use quorate_raft::{Epoch, EpochStart, Offset};
+use quorate_types::{Epoch, EpochStart, Offset};
 use std::fmt::Write;
 
 /// Encodes a `leader-epoch-checkpoint` file.

@@ -14,7 +14,7 @@
 use crate::control::{control_batch, first_control_record_value};
 use crate::group_offset::{decode_string, encode_string};
 use bytes::{Buf, BufMut};
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 
 const GROUP_MEMBERS_RECORD_TYPE: i16 = 10_001;
 

@@ -15,7 +15,7 @@
 
 use crate::control::{control_batch, first_control_record_value};
 use bytes::{Buf, BufMut};
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 
 const GROUP_OFFSET_RECORD_TYPE: i16 = 10_000;
 

@@ -12,7 +12,7 @@
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
 use crate::{FileFormatError, malformed_file_error};
-use quorate_raft::{
+use quorate_types::{
     LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_MAX, combine_log_versions, log_version_number,
 };
 use serde::{Deserialize, Serialize};

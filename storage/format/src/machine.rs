@@ -13,7 +13,7 @@
 
 use crate::control::{control_batch, first_control_record_value};
 use bytes::{Buf, BufMut};
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 
 const STATE_MACHINE_RECORD_TYPE: i16 = 10_004;
 const STATE_CHECK_RECORD_TYPE: i16 = 10_005;

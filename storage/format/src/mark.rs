@@ -53,7 +53,7 @@ mod seal;
 use crate::batch::{BATCH_BYTES_LIMIT, read_byte_array};
 use crate::crc::crc32c;
 use crate::log_identity::LogIdentity;
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 use seal::write_block_crc;
 
 /// The block size for segment writes, in bytes. It satisfies the direct I/O alignment of all common

@@ -8,7 +8,7 @@ use crate::batch::{
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
 use crate::record_check::{RecordsError, check_records};
-use quorate_raft::{Epoch, Offset};
+use quorate_types::{Epoch, Offset};
 
 /// The leader epoch of a produced batch whose base offset is a floor. Kafka's clients send -1 or 0.
 const DEDUP_FLOOR_SENTINEL_EPOCH: Epoch = Epoch(-10_000);
@@ -209,7 +209,7 @@ fn check_header_fields(header: &BatchHeader) -> Result<(), BatchError> {
 mod tests {
     use super::*;
     use crate::{BatchBuilder, NewRecord, crc32c};
-    use quorate_raft::ErrorCode;
+    use quorate_types::ErrorCode;
 
     fn two_records() -> Vec<u8> {
         let mut builder = BatchBuilder::produced();

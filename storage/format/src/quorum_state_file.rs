@@ -7,7 +7,7 @@
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
 use crate::{FileFormatError, crc32c, malformed_file_error};
-use quorate_raft::{DirectoryId, ElectionState, Epoch, NodeId, ReplicaKey};
+use quorate_types::{DirectoryId, ElectionState, Epoch, NodeId, ReplicaKey};
 use serde::Deserialize;
 use std::fmt::Write;
 

@@ -13,7 +13,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
 use crate::varint::{read_zigzag_i32, read_zigzag_i64};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 
 /// One record, pointing into its batch.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@
 use crate::conditions::{CONDITION_HEADER_NAMES, FailedCondition};
 use crate::control::{control_batch, first_control_record_value};
 use bytes::{Buf, BufMut};
-use quorate_raft::{Epoch, ErrorCode, Offset};
+use quorate_types::{Epoch, ErrorCode, Offset};
 
 const REFUSAL_RECORD_TYPE: i16 = 10_003;
 

@@ -9,7 +9,7 @@ use crate::compressed::Decompressor;
 use crate::crc::crc32c;
 use crate::record::read_nullable_bytes;
 use crate::varint::{put_signed, read_zigzag_i32, read_zigzag_i64};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 use std::borrow::Cow;
 
 /// A lightweight view of a record, used for compaction and filtering.
@@ -341,7 +341,7 @@ fn update_length_count_and_crc(batch: &mut [u8], count: i32) {
 mod tests {
     use super::*;
     use crate::{BatchBuilder, NewRecord};
-    use quorate_raft::Epoch;
+    use quorate_types::Epoch;
 
     fn batch() -> Vec<u8> {
         let mut builder = BatchBuilder::new(Offset(40), Epoch(3)).idempotent(7, 1, 9);

@@ -46,7 +46,7 @@ use crate::voters::{
     KRAFT_VERSION_RECORD_TYPE, KRAFT_VOTERS_RECORD_TYPE, LoggedVoters, decode_voters, encode,
 };
 use bytes::Buf;
-use quorate_raft::{Epoch, HistoryId, Offset, OffsetAndEpoch};
+use quorate_types::{Epoch, HistoryId, Offset, OffsetAndEpoch};
 
 const SNAPSHOT_HEADER_RECORD_TYPE: i16 = 3;
 const SNAPSHOT_FOOTER_RECORD_TYPE: i16 = 4;

@@ -7,7 +7,7 @@
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
 use crate::{FileFormatError, malformed_file_error};
-use quorate_raft::{DirectoryId, Holder, NodeId};
+use quorate_types::{DirectoryId, Holder, NodeId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]

@@ -22,7 +22,7 @@ use crate::control::skip_tagged_fields;
 use crate::policy::CleanupPolicy;
 use crate::record::Record;
 use crate::varint::{put_unsigned, read_unsigned};
-use quorate_raft::{DirectoryId, Endpoint, Epoch, NodeId, Offset, ReplicaKey};
+use quorate_types::{DirectoryId, Endpoint, Epoch, NodeId, Offset, ReplicaKey};
 
 pub(super) const KRAFT_VERSION_RECORD_TYPE: i16 = 5;
 pub(super) const KRAFT_VOTERS_RECORD_TYPE: i16 = 6;

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 /// The directory and name of each crate. A crate may depend only on crates listed before it.
 const PACKAGES: &[(&str, &str)] = &[
+    ("engine/types", "quorate-types"),
     ("engine/raft", "quorate-raft"),
     ("engine/ring", "quorate-ring"),
     ("engine/properties", "quorate-properties"),
@@ -39,10 +40,14 @@ const PACKAGES: &[(&str, &str)] = &[
 
 /// Forbidden dependencies: each crate with the crates it must not depend on, even transitively.
 const APART: &[(&str, &[&str])] = &[
-    ("quorate-client", &["quorate-ring", "quorate-storage"]),
+    (
+        "quorate-client",
+        &["quorate-raft", "quorate-ring", "quorate-storage"],
+    ),
+    ("quorate-ring", &["quorate-raft"]),
     ("quorate-net", &["quorate-storage"]),
-    ("quorate-format", &["quorate-ring"]),
-    ("quorate-wire", &["quorate-ring"]),
+    ("quorate-format", &["quorate-raft", "quorate-ring"]),
+    ("quorate-wire", &["quorate-raft", "quorate-ring"]),
 ];
 
 /// The top-level modules of each layered crate. A module may use only modules listed after it.
@@ -357,9 +362,13 @@ fn functions_named_in_the_architecture_doc_exist() {
 }
 
 #[test]
-fn raft_core_crate_has_no_dependencies() {
-    let manifest = fs::read_to_string(root().join("engine/raft/Cargo.toml")).unwrap();
-    assert_eq!(names(&manifest, "dependencies"), Vec::<String>::new());
+fn raft_core_depends_only_on_the_shared_types() {
+    let dependencies = |dir: &str| {
+        let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
+        names(&manifest, "dependencies")
+    };
+    assert_eq!(dependencies("engine/raft"), ["quorate-types"]);
+    assert_eq!(dependencies("engine/types"), Vec::<String>::new());
 }
 
 /// The `mutants` feature compiles deliberate bugs into the Raft core, so a standalone build of the

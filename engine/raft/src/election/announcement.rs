@@ -1,13 +1,12 @@
 //! Handles BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces itself or resigns.
 
-use crate::error_code::ErrorCode;
 use crate::identity::rollback::SECOND_LEADER_MESSAGE;
 use crate::identity::stamp::SenderMetadata;
 use crate::message::{BeginQuorumEpochRequest, EndQuorumEpochRequest, EpochResponse, Response};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken, Role};
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Epoch, Instant, NodeId};
+use quorate_types::{Endpoint, Epoch, ErrorCode, Instant, NodeId};
 
 impl Raft {
     /// Handles a BeginQuorumEpoch request (Kafka `KafkaRaftClient.handleBeginQuorumEpochRequest`).

@@ -12,7 +12,7 @@
 use crate::election::failure_detector::LeaderSilenceTimer;
 use crate::raft::{Raft, State};
 use crate::requests::backoff_ms;
-use crate::types::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 
 const NANOS_PER_MS: u64 = 1_000_000;
 

@@ -10,7 +10,7 @@ use crate::identity::stamp::SenderMetadata;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
-use crate::types::{Epoch, Instant, NodeId, Offset};
+use quorate_types::{Epoch, Instant, NodeId, Offset};
 
 /// The largest epoch increase that a replica with a non-empty log accepts from a peer. The jump to
 /// a clock-derived epoch right after a restore is exempt.

@@ -13,7 +13,7 @@
 
 use crate::identity::stamp::SenderMetadata;
 use crate::raft::{Raft, State};
-use crate::types::Instant;
+use quorate_types::Instant;
 
 /// The longest Fetch wait that a voter requests while the failure detector is enabled.
 const FETCH_WAIT_MS_MAX: u16 = 100;

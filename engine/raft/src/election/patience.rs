@@ -17,7 +17,7 @@
 
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
-use crate::types::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 
 /// The longest wait for a slow disk, in election timeouts.
 const ELECTION_TIMEOUTS_OF_PATIENCE: u64 = 60;

@@ -10,8 +10,9 @@
 //! forgets its leader in a crash simply looks for it again. That write waits until the replica has
 //! flushed the epoch's first records, because it would delay them on a slow disk.
 
-use crate::output::{ElectionSeq, ElectionState, Output, Outputs, RequestToken};
+use crate::output::{ElectionSeq, Output, Outputs, RequestToken};
 use alloc::collections::VecDeque;
+use quorate_types::ElectionState;
 
 /// The current election state, its pending writes, and the responses that wait for them.
 #[derive(Debug)]
@@ -159,8 +160,8 @@ impl ElectionStateWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Epoch, ReplicaKey};
     use alloc::vec::Vec;
+    use quorate_types::{Epoch, ReplicaKey};
 
     fn voted(epoch: i32, id: i32) -> ElectionState {
         ElectionState {

@@ -8,7 +8,7 @@
 use crate::mutant::Mutant;
 use crate::output::ElectionSeq;
 use crate::raft::{Raft, State};
-use crate::types::Instant;
+use quorate_types::Instant;
 
 /// The minimum election timeout, as a multiple of the time to persist a vote. An election needs
 /// three sequential writes.

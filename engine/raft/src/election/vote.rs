@@ -7,13 +7,12 @@
 //! may lack the record that added it. However, a replica that is in contact with its leader refuses
 //! such a candidate, so that a removed voter cannot depose the leader.
 
-use crate::error_code::ErrorCode;
 use crate::identity::stamp::SenderMetadata;
 use crate::message::{Response, VoteRequest, VoteResponse};
 use crate::mutant::Mutant;
-use crate::output::{ElectionState, Output, Outputs, RequestToken};
+use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
-use crate::types::{Epoch, Instant, Offset, ReplicaKey};
+use quorate_types::{ElectionState, Epoch, ErrorCode, Instant, Offset, ReplicaKey};
 
 impl Raft {
     /// Handles a Vote request (Kafka `KafkaRaftClient.handleVoteRequest`).

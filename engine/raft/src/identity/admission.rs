@@ -1,19 +1,19 @@
 //! Decides which processes are accepted as voters, and when a new data directory may replace a lost
 //! one. The parent module describes the rules and the state.
 
-use crate::error_code::ErrorCode;
 use crate::identity::stamp::SenderMetadata;
 use crate::identity::{
-    Holder, Introduction, RefusalReason, VoterProcessEntry, are_on_different_disks,
-    contains_disk_id,
+    Introduction, RefusalReason, VoterProcessEntry, are_on_different_disks, contains_disk_id,
 };
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
-use crate::types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{
+    DirectoryId, Endpoint, ErrorCode, Holder, Instant, NodeId, Offset, ReplicaKey,
+};
 
 /// The number of fetch timeouts for which a voter must be silent before another directory may
 /// replace it.

@@ -25,7 +25,6 @@
 
 mod phase;
 
-use crate::identity::Holder;
 use crate::identity::bootstrap::phase::{Event, Phase};
 use crate::identity::gap::RestoreGapState;
 use crate::identity::history::StoredHistory;
@@ -37,9 +36,9 @@ use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::replication::quorum::VoteTally;
 use crate::roles::leader::Leader;
-use crate::types::{DirectoryId, Epoch, Instant, NodeId, Offset, Voter, VoterSet};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use quorate_types::{DirectoryId, Epoch, Holder, Instant, NodeId, Offset, Voter, VoterSet};
 
 /// The maximum number of peers whose voter lists are remembered during bootstrap.
 const PEER_VOTER_LISTS_MAX: usize = 64;

@@ -20,15 +20,14 @@
 //! - A process ignores the error once it has had a leader in a later epoch. Its own epoch does not
 //!   count, because the clone of a leader raises that without an election.
 
-use crate::error_code::ErrorCode;
 use crate::identity::{Introduction, VoterProcessTable, are_on_different_disks};
 use crate::message::Response;
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
-use crate::types::{Endpoint, Instant, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{Endpoint, ErrorCode, Instant, ReplicaKey};
 
 /// The maximum number of suspected and proven clones that are remembered.
 const SUSPECTED_CLONES_MAX: usize = 32;

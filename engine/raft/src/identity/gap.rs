@@ -27,7 +27,7 @@ use crate::membership::voters::VotersRecord;
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
-use crate::types::{Epoch, Instant, NodeId, OffsetAndEpoch};
+use quorate_types::{Epoch, Instant, NodeId, OffsetAndEpoch};
 
 const OFFSETS_EXHAUSTED_MESSAGE: &str = "too few offsets or epochs are left after the backup, or \
     the clock is after the year 2079. Set the clock, or restore with --offset-gap";

@@ -9,7 +9,7 @@
 //! The values are persisted, so the mapping must never change. All offsets stay below 2^53, which
 //! JSON and JavaScript represent exactly.
 
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use quorate_types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The start of 2026, in seconds since 1970.
 const CLOCK_ORIGIN_UNIX_S: i64 = 1_767_225_600;

@@ -23,7 +23,7 @@ use crate::identity::stamp::SenderMetadata;
 use crate::membership::discovery::is_probe_peer_id;
 use crate::message::Request;
 use crate::raft::Raft;
-use crate::types::{Peer, ReplicaKey};
+use quorate_types::{Peer, ReplicaKey};
 
 impl Raft {
     /// Returns the checksum of the members of the voter set, or 0 unless the log defines it.

@@ -22,7 +22,7 @@ use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
 use crate::message::Request;
 use crate::mutant::Guard;
 use crate::raft::{Raft, State};
-use crate::types::{Epoch, Instant, Offset, OffsetAndEpoch};
+use quorate_types::{Epoch, Instant, Offset, OffsetAndEpoch};
 
 impl Raft {
     /// Returns the position of the last committed voters record, if it lists several voters. The

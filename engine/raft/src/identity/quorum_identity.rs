@@ -4,10 +4,10 @@
 //! without the rest of its metadata.
 
 use crate::identity::gap::RestoreGapState;
-use crate::identity::history::HistoryId;
 use crate::identity::name::QuorumNameHashes;
 use crate::identity::stamp::{FirstBatchFingerprint, LogLineage};
 use crate::raft::Raft;
+use quorate_types::HistoryId;
 
 /// The fields of a node's metadata that identify its quorum and its log.
 #[derive(Default)]

@@ -18,14 +18,13 @@
 //! the checksum for the epoch of the known commit, which the leader checks first. Otherwise the
 //! follower would drop those later epochs one by one before it refuses.
 
-use crate::config::EpochStart;
 use crate::identity::stamp::SenderMetadata;
 use crate::message::VoteRequest;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::log_view::FetchPositionValidity;
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
+use quorate_types::{Epoch, EpochStart, Instant, NodeId, Offset, OffsetAndEpoch};
 
 /// The number of the newest epochs whose checksums a driver should read at startup.
 pub const EPOCH_CHECKSUMS_AT_STARTUP: usize = 16;

@@ -7,21 +7,21 @@
 //! [`Raft::load_history`] is called.
 
 use crate::config::RequestFailure;
-use crate::error_code::ErrorCode;
 use crate::identity::Introduction;
 use crate::identity::gap::RestoreGapState;
-use crate::identity::history::HistoryId;
 use crate::identity::name::QuorumNameHashes;
 use crate::identity::quorum_identity::QuorumIdentity;
 use crate::identity::rollback::EpochChecksum;
-use crate::membership::formats::combine_log_versions;
 use crate::membership::voters::VotersRecord;
-use crate::message::{BatchMeta, Request, Response};
+use crate::message::{Request, Response};
 use crate::mutant::{Guard, Mutant};
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
+use quorate_types::{
+    BatchMeta, Endpoint, Epoch, ErrorCode, HistoryId, Instant, NodeId, Offset, OffsetAndEpoch,
+    combine_log_versions,
+};
 
 /// The maximum number of rejected processes that are remembered.
 const REJECTED_PEERS_MAX: usize = 16;

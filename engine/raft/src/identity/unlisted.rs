@@ -12,12 +12,11 @@
 //! Two quorums with the same host names, as in two namespaces, need different quorum names. A peer
 //! with this node's quorum name is accepted at once.
 
-use crate::identity::history::HistoryId;
 use crate::identity::stamp::SenderMetadata;
 use crate::raft::Raft;
-use crate::types::{Endpoint, Instant, Voter};
 use alloc::vec::Vec;
 use core::net::IpAddr;
+use quorate_types::{Endpoint, HistoryId, Instant, Voter};
 
 /// The duration of a contact after which its host name counts as an alias of a listed one.
 const NAME_LAG_MAX_MS: u64 = 120_000;

@@ -15,9 +15,9 @@
 use crate::identity::Introduction;
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Instant, NodeId, ReplicaKey, Voter, VoterSet};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use quorate_types::{Endpoint, Instant, NodeId, ReplicaKey, Voter, VoterSet};
 
 /// The maximum number of advertised addresses being verified at once. Further ones are ignored
 /// until they are advertised again.

@@ -12,8 +12,8 @@ use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::confirm::ConfirmationRound;
-use crate::types::{Instant, NodeId, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, ReplicaKey, Voter, VoterSet};
 
 /// The replicas that must respond before a voter change is made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,6 @@
 //!
 //! Discovery is inactive until [`Raft::identify`] is called.
 
-use crate::error_code::ErrorCode;
 use crate::identity::Introduction;
 use crate::identity::stamp::SenderMetadata;
 use crate::membership::addresses::ProbeResult;
@@ -21,8 +20,8 @@ use crate::output::Outputs;
 use crate::raft::{Raft, Shutdown, State};
 use crate::requests::RequestKind;
 use crate::transfer::trouble::DiskTrouble;
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, Peer};
 use alloc::vec::Vec;
+use quorate_types::{Endpoint, Epoch, ErrorCode, Instant, NodeId, Offset, Peer};
 
 /// The first peer id used for discovery probes. The ids count down from here, far below those of
 /// bootstrap servers.

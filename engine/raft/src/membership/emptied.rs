@@ -21,8 +21,8 @@ use crate::identity::unlisted::may_name_same_host;
 use crate::membership::addresses::ProbeResult;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Instant, NodeId, ReplicaKey, Voter};
 use alloc::vec::Vec;
+use quorate_types::{Endpoint, Instant, NodeId, ReplicaKey, Voter};
 
 /// The number of fetch timeouts within which a leader calls a silent voter at its address.
 const FETCH_TIMEOUTS_UNTIL_CALLED: u64 = 3;

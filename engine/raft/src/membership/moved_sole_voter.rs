@@ -7,7 +7,7 @@
 //! itself. So each observer also reports the address at which it has reached its leader.
 
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, ReplicaKey};
+use quorate_types::{Endpoint, ReplicaKey};
 
 impl Raft {
     /// Returns the checksum of the address at which this observer has reached its leader, or 0.

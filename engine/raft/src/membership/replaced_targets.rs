@@ -10,7 +10,7 @@
 
 use crate::membership::voters::Reassignment;
 use crate::raft::{Raft, State};
-use crate::types::{Instant, ReplicaKey};
+use quorate_types::{Instant, ReplicaKey};
 
 impl Raft {
     /// Returns `reassignment` with the successor of one dead target, if there is such a pair.

@@ -1,13 +1,14 @@
 //! Moves the voters from the configuration into the log, after which they can change.
 
 use crate::membership::VoterChangeError;
-use crate::membership::formats::LOG_VERSION_DYNAMIC_VOTERS;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
-use crate::types::{DirectoryId, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
+use quorate_types::{
+    DirectoryId, Instant, LOG_VERSION_DYNAMIC_VOTERS, NodeId, Offset, ReplicaKey, Voter, VoterSet,
+};
 
 /// Returns a placeholder directory id for an absent voter. Its repeated prefix keeps it distinct
 /// from random ids.

@@ -5,8 +5,8 @@
 //! the configured voters apply (kraft.version 0).
 
 use crate::raft::Raft;
-use crate::types::{NodeId, Offset, ReplicaKey, VoterSet};
 use alloc::vec::Vec;
+use quorate_types::{NodeId, Offset, ReplicaKey, VoterSet};
 
 /// A log record that defines the voter set (KIP-853, VotersRecord).
 ///
@@ -180,7 +180,7 @@ impl Raft {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Endpoint, Voter};
+    use quorate_types::{Endpoint, Voter};
 
     fn set(ids: &[i32]) -> VoterSet {
         let voter = |id: &i32| Voter {

@@ -15,7 +15,7 @@ use crate::config::Config;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
-use crate::types::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 
 /// The minimum transfer rate, in bytes per second, at which an incomplete response counts as
 /// contact with the peer (1 Mbit/s). A leader that reaches no majority at this rate makes way for

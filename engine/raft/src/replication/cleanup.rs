@@ -3,8 +3,8 @@
 
 use crate::message::{CleanupProgress, CleanupReport};
 use crate::raft::{Raft, State};
-use crate::types::{Instant, NodeId, Offset};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, Offset};
 
 impl Raft {
     /// Returns the retention and compaction progress that this follower's leader last reported.

@@ -20,8 +20,8 @@ use crate::output::{Output, Outputs, RequestId};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
-use crate::types::{DirectoryId, Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
 use alloc::vec::Vec;
+use quorate_types::{DirectoryId, Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
 
 /// A handle to a leadership [confirmation round](crate#confirmation-round). Only responses after
 /// the round's start count, and only within the same epoch.

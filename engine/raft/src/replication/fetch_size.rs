@@ -7,7 +7,7 @@
 //! A replica that has all committed records keeps its size on a slow link. If a majority is in that
 //! state, the leader's own link is the bottleneck, and `arrival` lets that leader resign.
 
-use crate::types::Instant;
+use quorate_types::Instant;
 
 /// The smallest size limit, in bytes.
 const FETCH_BYTES_MIN: u64 = 1024;

@@ -16,7 +16,7 @@ use crate::message::{FetchRequest, FetchResponse, Request};
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::requests::RequestKind;
-use crate::types::{Instant, NodeId, Peer};
+use quorate_types::{Instant, NodeId, Peer};
 
 /// The number of keep-alives in one fetch timeout.
 const KEEP_ALIVES_PER_FETCH_TIMEOUT: u64 = 4;

@@ -2,10 +2,10 @@
 //!
 //! The view holds no records. The driver performs the appends and truncations decided here.
 
-use crate::config::{EpochStart, LogState, epochs_from};
+use crate::config::{LogState, epochs_from};
 use crate::output::Generation;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
+use quorate_types::{Epoch, EpochStart, Offset, OffsetAndEpoch};
 
 /// The maximum number of epochs whose checksums are remembered.
 const EPOCH_CHECKSUMS_MAX: usize = 64;

@@ -20,12 +20,12 @@
 //! Fetch, validated against the leader's log. Separate acknowledgements would cost two more
 //! messages for each write group.
 
-use crate::message::{BatchMeta, FetchRequest, FetchResponse, FetchSession};
+use crate::message::{FetchRequest, FetchResponse, FetchSession};
 use crate::mutant::Mutant;
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
-use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 use alloc::collections::VecDeque;
+use quorate_types::{BatchMeta, Instant, NodeId, Offset, ReplicaKey};
 
 /// The maximum number of Fetch requests that one replica may have in flight, and so the upper limit
 /// of `fetch.pipeline.depth`.

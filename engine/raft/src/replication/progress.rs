@@ -6,8 +6,8 @@ use crate::replication::arrival::TransferRateMeter;
 use crate::replication::pipeline::LeaderSession;
 use crate::transfer::election_cost::FlushTimer;
 use crate::transfer::trouble::DiskTrouble;
-use crate::types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 use alloc::collections::BTreeMap;
+use quorate_types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 
 /// An observer that has not fetched for this long is forgotten (Kafka
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).

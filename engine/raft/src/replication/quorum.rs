@@ -1,8 +1,8 @@
 //! Majority arithmetic for elections and for the high watermark. The roles decide which votes and
 //! offsets may be counted.
 
-use crate::types::{NodeId, Offset, VoterSet};
 use alloc::vec::Vec;
+use quorate_types::{NodeId, Offset, VoterSet};
 
 /// Returns the largest offset that a majority of `ends` has reached.
 ///
@@ -132,7 +132,7 @@ impl VoteTally {
 mod tests {
     use super::*;
     use crate::rng::Rng;
-    use crate::types::{Endpoint, ReplicaKey, Voter};
+    use quorate_types::{Endpoint, ReplicaKey, Voter};
 
     fn voters(count: i32) -> VoterSet {
         let voter = |id| Voter {

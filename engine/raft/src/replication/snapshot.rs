@@ -11,7 +11,6 @@
 //! [`ANY_EPOCH`], which means the newest snapshot that ends at or after the given offset. A node
 //! that has none creates one. Kafka nodes and release 0.2.0 respond with `SNAPSHOT_NOT_FOUND`.
 
-use crate::error_code::ErrorCode;
 use crate::membership::VoterChangeError;
 use crate::membership::voters::VotersRecord;
 use crate::message::{
@@ -22,8 +21,8 @@ use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::log_view::LogView;
 use crate::requests::RequestKind;
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 
 /// The upper bound for plausible snapshot offsets. No real log reaches it.
 const PLAUSIBLE_OFFSET_MAX: i64 = i64::MAX / 2;

@@ -23,7 +23,7 @@
 
 use crate::message::LeaderInfo;
 use crate::raft::{Raft, State};
-use crate::types::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 
 /// The relation of a replica's log to the log of its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,12 +5,12 @@
 //! undecided election can outlast that timeout (see `election::patience`).
 
 use crate::mutant::Mutant;
-use crate::output::{ElectionState, Outputs};
+use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::quorum::VoteTally;
 use crate::requests::backoff_ms;
-use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
+use quorate_types::{ElectionState, Instant, NodeId};
 
 /// The state specific to the Candidate role.
 #[derive(Clone, Debug)]

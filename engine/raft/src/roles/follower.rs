@@ -6,18 +6,20 @@
 
 use crate::election::early::EarlyPreVote;
 use crate::election::failure_detector::LeaderSilenceTimer;
-use crate::error_code::ErrorCode;
 use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
 use crate::membership::voters::VotersRecord;
-use crate::message::{BatchMeta, CleanupProgress, FetchResponse, Lag};
+use crate::message::{CleanupProgress, FetchResponse, Lag};
 use crate::mutant::Mutant;
-use crate::output::{ElectionState, Output, Outputs};
+use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::replication::keep_alive::DiskWait;
 use crate::replication::log_view::LogView;
 use crate::replication::pipeline::FollowerSession;
 use crate::replication::snapshot::SnapshotDownload;
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
+use quorate_types::{
+    BatchMeta, ElectionState, Endpoint, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch,
+    ReplicaKey,
+};
 
 /// The maximum number of records in a batch, limited by the 32-bit offset delta.
 const BATCH_RECORDS_MAX: i64 = i32::MAX as i64;
@@ -527,7 +529,8 @@ fn successor_backoff_ms(place: Option<usize>, count: usize, max_ms: u64) -> u64 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{EpochStart, LogState};
+    use crate::config::LogState;
+    use quorate_types::EpochStart;
 
     fn log_of_ten() -> LogView {
         LogView::new(LogState {

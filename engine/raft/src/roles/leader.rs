@@ -10,14 +10,13 @@
 //! progress timeout resigns (check-quorum).
 
 use crate::config::{Appended, NotLeader};
-use crate::error_code::ErrorCode;
 use crate::identity::gap::RestoreGapState;
 use crate::identity::stamp::SenderMetadata;
 use crate::membership::change_check::LivenessCheck;
 use crate::message::{FetchRequest, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::node_map::NodeMap;
-use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
+use crate::output::{Output, Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::confirm::ConfirmationRounds;
 use crate::replication::keep_alive::is_keep_alive;
@@ -27,8 +26,10 @@ use crate::replication::pipeline::LeaderSession;
 use crate::replication::progress::{Observers, Progress};
 use crate::replication::quorum::majority_offset;
 use crate::transfer::LeaderTransferState;
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{
+    ElectionState, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
+};
 
 /// The number of [parked Fetches](crate#parked-fetch) at which observers' standalone Fetches are
 /// answered immediately. The limit is global, because anonymous observers cannot be told apart.

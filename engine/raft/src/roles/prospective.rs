@@ -9,8 +9,8 @@ use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::quorum::VoteTally;
 use crate::replication::snapshot::SnapshotDownload;
-use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId};
 
 /// The state specific to the Prospective role.
 #[derive(Clone, Debug)]

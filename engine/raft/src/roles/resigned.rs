@@ -10,8 +10,8 @@ use crate::raft::{Raft, State};
 use crate::speed::report::Part;
 use crate::transfer::TransferCause;
 use crate::transfer::head_start::HeadStart;
-use crate::types::{Instant, NodeId, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, ReplicaKey};
 
 /// The state specific to the Resigned role.
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@
 use crate::identity::gap::RestoreGapState;
 use crate::identity::gap_clock::restore_position_from_epoch;
 use crate::output::Role;
-use crate::types::Epoch;
+use quorate_types::Epoch;
 
 /// The epoch change that a role transition allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

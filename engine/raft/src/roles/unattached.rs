@@ -3,9 +3,9 @@
 //! A voter starts a pre-vote when its election timer expires, whereas an observer only has the
 //! `discovery` timer. Only Unattached and Prospective replicas grant votes.
 
-use crate::output::{ElectionState, Outputs};
+use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::types::{Epoch, Instant, NodeId};
+use quorate_types::{ElectionState, Epoch, Instant, NodeId};
 
 /// The state specific to the Unattached role.
 #[derive(Clone, Copy, Debug)]

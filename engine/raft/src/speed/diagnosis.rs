@@ -9,9 +9,9 @@
 use super::report::{Part, SpeedReport};
 use super::survey::Survey;
 use super::{LASTING_MS, NOTICEABLE_DELAY_US, Persistence, is_much_slower};
-use crate::types::{Instant, NodeId};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId};
 
 /// How long a link is compared with its best round trip. A longer one then counts as its distance.
 const BEST_ROUND_TRIP_TTL_MS: u64 = 24 * 3_600_000;

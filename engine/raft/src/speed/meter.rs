@@ -16,8 +16,8 @@ use super::report::{
 use super::window::RecentDelays;
 use crate::node_map::NodeMap;
 use crate::rng::Rng;
-use crate::types::{Instant, NodeId, Peer};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, Peer};
 
 /// The least length of a period of measurement, and the time between ticks in a steady quorum.
 const PERIOD_MS: u64 = 1_000;
@@ -391,7 +391,7 @@ impl SpeedMeter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Endpoint;
+    use quorate_types::Endpoint;
 
     /// Node 1, whose probes reach node 2.
     struct Prober {

@@ -1,7 +1,7 @@
 //! What voters tell each other about their speed, and what a driver tells its replica.
 
-use crate::types::{Epoch, NodeId, Peer};
 use alloc::vec::Vec;
+use quorate_types::{Epoch, NodeId, Peer};
 
 /// A request that measures a round trip, and asks for the receiver's [`SpeedReport`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -22,8 +22,8 @@ use super::report::{BURST_BYTES_MAX, BurstTest, CpuUsage};
 use super::survey::{LiveVoters, Survey};
 use super::{Persistence, is_much_slower};
 use crate::node_map::NodeMap;
-use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId};
 
 /// The share of its CPU time, per mille, from which a node counts as loaded.
 const LOADED_PER_MILLE: u64 = 333;

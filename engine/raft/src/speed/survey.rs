@@ -5,9 +5,9 @@
 
 use super::NOTICEABLE_DELAY_US;
 use super::report::{NodeSpeed, RoundTrip, SpeedReport};
-use crate::types::NodeId;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use quorate_types::NodeId;
 
 /// The measured speed of the voters and of the links between them.
 #[derive(Clone, Debug, Default)]

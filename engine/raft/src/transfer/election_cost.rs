@@ -13,8 +13,8 @@
 
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
-use crate::types::{Instant, NodeId, Offset};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, Offset};
 
 /// The flushes that storing a vote takes. A voter is too slow to vote if they outlast the election
 /// timeout.

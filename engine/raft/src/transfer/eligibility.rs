@@ -5,8 +5,8 @@
 
 use crate::node_map::NodeMap;
 use crate::transfer::trouble::{DiskTrouble, OffsetRange, Severity};
-use crate::types::{Instant, NodeId, VoterSet};
 use core::mem::replace;
+use quorate_types::{Instant, NodeId, VoterSet};
 
 /// How long a voter has the lowest leader priority after it was too slow as a leader, failed as one
 /// twice within this time, or failed to take over in a leadership transfer.
@@ -185,7 +185,7 @@ impl LeaderEligibility {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Offset;
+    use quorate_types::Offset;
 
     #[test]
     fn led_with_disk_problem_flag_stays_set_until_all_disk_problems_clear() {

@@ -16,10 +16,10 @@ use crate::speed::rule::{Candidate, FastestLeaderRule, Situation, Verdict};
 use crate::speed::survey::{LiveVoters, Survey};
 use crate::transfer::TransferCause;
 use crate::transfer::eligibility::LOWERED_PRIORITY_DURATION_MS;
-use crate::types::{Epoch, Instant, NodeId, Peer};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem::replace;
+use quorate_types::{Epoch, Instant, NodeId, Peer};
 
 /// The difference between commit latencies below which two successors rank the same, in µs.
 const RANKING_STEP_US: u64 = 5_000;

@@ -11,9 +11,9 @@ use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::transfer::TransferCause;
 use crate::transfer::trouble::Severity;
-use crate::types::Instant;
 use core::cmp::Reverse;
 use core::mem::replace;
+use quorate_types::Instant;
 
 /// How many fetch timeouts a leader waits before another transfer if it is re-elected with the same
 /// disk problem. Voters that do not report problems, such as Kafka nodes, may be no healthier.

@@ -8,7 +8,7 @@
 
 use crate::raft::{Raft, State};
 use crate::roles::leader::Leader;
-use crate::types::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 
 /// The round trips from the resignation until the successor's Vote arrives, including those for
 /// new connections.

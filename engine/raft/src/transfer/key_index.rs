@@ -7,8 +7,8 @@
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::transfer::TransferCause;
-use crate::types::{Instant, NodeId, ReplicaKey};
 use alloc::vec::Vec;
+use quorate_types::{Instant, NodeId, ReplicaKey};
 
 /// How long a build must have lasted before it is worth a transfer.
 const BUILD_DURATION_MIN_MS: u64 = 1_000;

@@ -8,8 +8,8 @@
 //! Among equal, saturated disks, one always trails. So time spent queued behind earlier groups is
 //! excluded, and a group must be late by at least the commit latency.
 
-use crate::types::{Instant, Offset};
 use alloc::collections::VecDeque;
+use quorate_types::{Instant, Offset};
 
 /// The maximum number of tracked commits that the leader has not flushed yet. Further commits are
 /// merged into the newest entry, which underestimates the disk's lag.

@@ -6,7 +6,7 @@
 
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::types::{Instant, Offset};
+use quorate_types::{Instant, Offset};
 
 /// Offsets from `first` to `end` (exclusive).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! the exceptions.
 
 use crate::node::rules::Rights;
-use quorate_raft::NodeId;
+use quorate_types::NodeId;
 use quorate_wire::describe_configs::TOPIC_RESOURCE;
 use quorate_wire::right::{Operation, Resource, Right};
 use quorate_wire::{ApiKey, ApiRequest, ListenerKind};

@@ -5,7 +5,7 @@ use crate::SecurityError;
 use crate::login::scram::{Credential, Hash, ITERATIONS};
 use crate::login::users::{UserChange, user_name};
 use crate::node::rules::{Pattern, Rule, parse_rules};
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::ApiRequest;
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,

@@ -18,7 +18,7 @@ use crate::node::principal::Principal;
 use crate::node::rules::Rights;
 use crate::tls::channel::Channel;
 use crate::{ConnectionAccess, SecurityError};
-use quorate_raft::{ErrorCode, Instant, NodeId};
+use quorate_types::{ErrorCode, Instant, NodeId};
 use quorate_wire::apis::refusals;
 use quorate_wire::list_groups::ListGroupsResponse;
 use quorate_wire::right::{Operation, Resource};

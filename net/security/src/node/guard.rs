@@ -36,7 +36,7 @@ use crate::settings::{ListenerSettings, NodeSettings};
 use crate::tls::channel::Channel;
 use crate::tls::stores::now_s;
 use arc_swap::ArcSwap;
-use quorate_raft::{Instant, NodeId, Peer};
+use quorate_types::{Instant, NodeId, Peer};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::problems::{Problem, ProblemKind, Problems};
 use quorate_wire::{LeaderEndpoint, ListenerKind};

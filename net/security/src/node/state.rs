@@ -16,8 +16,8 @@ use crate::tls::stores::{CertificateExpiry, CertificateHealth, Identity, TlsSett
 use crate::tls::trust::ListenerTlsConfig;
 use crate::{SecurityError, tls};
 use aws_lc_rs::digest;
-use quorate_raft::NodeId;
 use quorate_storage::AccessTables;
+use quorate_types::NodeId;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
 use rustls::pki_types::CertificateDer;

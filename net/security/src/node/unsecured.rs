@@ -1,6 +1,6 @@
 //! Refuses requests about users and rules on a node that has none.
 
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::apis::refusals;
 use quorate_wire::{ApiRequest, ApiResponse};
 

@@ -1,7 +1,7 @@
 //! The response that lists users, from a file or from the log. It has no secrets.
 
 use crate::login::scram::Hash;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,

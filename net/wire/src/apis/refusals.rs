@@ -4,7 +4,7 @@
 use crate::codec::refusal::RequestRejection;
 use crate::fetch::FetchResponse;
 use crate::{ApiRequest, ApiResponse, ListenerKind};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 
 const PERMISSION_DENIED_MESSAGE: &str =
     "the user does not have permission for this operation. Use `quorate acl` to manage permissions";

@@ -3,7 +3,7 @@
 use crate::{DecodeError, EncodeError, Reader, Uuid, Writer};
 use bytes::Bytes;
 use compact_str::CompactString;
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, Offset};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, Offset};
 use smallvec::SmallVec;
 use std::ops::{Deref, DerefMut};
 

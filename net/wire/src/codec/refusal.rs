@@ -1,6 +1,6 @@
 //! The reason that a response gives for a refused request.
 
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 /// The error code and message with which a whole request is rejected.
 pub(crate) struct RequestRejection<'a> {

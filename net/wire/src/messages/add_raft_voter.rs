@@ -2,7 +2,7 @@
 
 use crate::LeaderEndpoint;
 use crate::codec::message::message;
-use quorate_raft::{DirectoryId, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, ErrorCode, NodeId};
 
 message! {
     /// Asks the leader to add a voter.

@@ -3,7 +3,7 @@
 
 use crate::TargetError;
 use crate::codec::message::message;
-use quorate_raft::{ErrorCode, NodeId};
+use quorate_types::{ErrorCode, NodeId};
 
 message! {
     /// A request to start or cancel partition reassignments.

@@ -2,7 +2,7 @@
 
 use crate::LeaderEndpoint;
 use crate::codec::message::message;
-use quorate_raft::{DirectoryId, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, ErrorCode, NodeId};
 
 message! {
     /// A request for the server's supported API versions, sent first on each connection.

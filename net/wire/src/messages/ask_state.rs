@@ -3,7 +3,7 @@
 
 use crate::codec::message::message;
 use bytes::Bytes;
-use quorate_raft::{Epoch, ErrorCode};
+use quorate_types::{Epoch, ErrorCode};
 
 /// The `node_id` sent by an application whose node has not started yet.
 pub const NO_NODE_ID: i32 = -1;

@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::{LeaderEndpoint, NodeEndpoint, NodeStamp};
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 message! {
     /// A new leader's announcement of its epoch to a voter.

@@ -1,7 +1,7 @@
 //! Structs that several APIs share.
 
 use crate::codec::message::message;
-use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
     /// A node's controller endpoint, as returned in Raft responses.

@@ -3,7 +3,7 @@
 use crate::Uuid;
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of a CreateTopics request.

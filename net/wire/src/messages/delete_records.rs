@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 
 message! {
     /// The body of a DeleteRecords request.

@@ -1,7 +1,7 @@
 //! DescribeAcls (api key 29): lists ACL rules.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// A request for the ACL rules that match a filter.

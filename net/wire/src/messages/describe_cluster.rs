@@ -3,7 +3,7 @@
 
 use crate::LeaderEndpoint;
 use crate::codec::message::message;
-use quorate_raft::{ErrorCode, NodeId};
+use quorate_types::{ErrorCode, NodeId};
 
 /// `endpoint_type` of a client listener.
 pub const ENDPOINT_TYPE_BROKER: i8 = 1;

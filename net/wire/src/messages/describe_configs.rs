@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 /// `resource_type` of a topic.
 pub const TOPIC_RESOURCE: i8 = 2;

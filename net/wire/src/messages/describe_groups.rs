@@ -3,7 +3,7 @@
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
 use bytes::Bytes;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of a DescribeGroups request.

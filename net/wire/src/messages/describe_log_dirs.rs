@@ -2,7 +2,7 @@
 //! reassignment tool asks each replica for it.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// Asks a node for its data directories.

@@ -1,7 +1,7 @@
 //! DescribeQuorum (api key 55): reports the replication progress of voters and observers (KIP-595).
 
 use crate::codec::message::message;
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
 message! {
     /// Asks the leader for the state of the quorum.

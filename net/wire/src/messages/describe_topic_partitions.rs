@@ -4,7 +4,7 @@ use crate::codec::field::{Field, WireFormat};
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
 use crate::{DecodeError, EncodeError, Reader, Uuid, Writer};
-use quorate_raft::{Epoch, ErrorCode};
+use quorate_types::{Epoch, ErrorCode};
 
 message! {
     /// The body of a DescribeTopicPartitions request.

@@ -1,7 +1,7 @@
 //! DescribeUserScramCredentials (api key 50): lists SCRAM users and their mechanisms (KIP-554).
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// A request to list SCRAM users and their mechanisms.

@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of an ElectLeaders request.

@@ -7,7 +7,7 @@ use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
 use crate::{BrokerEndpoint, LeaderIdAndEpoch, NodeStamp, Uuid};
 use bytes::Bytes;
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
 /// The maximum prefix length in a [`KeyFilter`]. Longer prefixes fail with INVALID_REQUEST.
 pub const KEY_PREFIX_BYTES_MAX: usize = 32 << 10;

@@ -4,7 +4,7 @@ use crate::codec::message::message;
 use crate::fetch::SnapshotId;
 use crate::{NodeEndpoint, NodeStamp};
 use bytes::Bytes;
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 message! {
     /// A request for a chunk of a snapshot.

@@ -3,7 +3,7 @@
 
 use crate::codec::message::message;
 use bytes::Bytes;
-use quorate_raft::{Epoch, ErrorCode, Offset};
+use quorate_types::{Epoch, ErrorCode, Offset};
 
 message! {
     /// A request for part of a state machine's snapshot or log, used to take a backup.

@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::{ErrorCode, NodeId};
+use quorate_types::{ErrorCode, NodeId};
 
 /// Key type of a consumer group.
 pub const KEY_TYPE_GROUP: i8 = 0;

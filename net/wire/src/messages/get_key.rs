@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use bytes::Bytes;
-use quorate_raft::{Epoch, ErrorCode, Offset};
+use quorate_types::{Epoch, ErrorCode, Offset};
 
 message! {
     /// A request for the latest value of a key, served after a majority has confirmed the leader.

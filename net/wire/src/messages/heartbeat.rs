@@ -1,7 +1,7 @@
 //! Heartbeat (api key 12): a member stays in its consumer group.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of a Heartbeat request.

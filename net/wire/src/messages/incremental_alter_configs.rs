@@ -3,7 +3,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 /// The [`AlteredConfig::config_operation`] that resets a key to its default.
 pub const DELETE: i8 = 1;

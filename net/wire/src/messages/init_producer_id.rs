@@ -1,7 +1,7 @@
 //! InitProducerId (api key 22): allocates the ID with which a producer's batches are deduplicated.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// Asks for a producer id.

@@ -1,7 +1,7 @@
 //! LeaveGroup (api key 13): members leave their consumer group.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of a LeaveGroup request.

@@ -1,7 +1,7 @@
 //! ListGroups (api key 16): the consumer groups that a node coordinates.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of a ListGroups request.

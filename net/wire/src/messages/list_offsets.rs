@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{Epoch, ErrorCode, NodeId, Offset};
 
 /// `timestamp` that asks for the end: the high watermark.
 pub const LATEST_TIMESTAMP: i64 = -1;

@@ -2,7 +2,7 @@
 
 use crate::TargetError;
 use crate::codec::message::message;
-use quorate_raft::{ErrorCode, NodeId};
+use quorate_types::{ErrorCode, NodeId};
 
 message! {
     /// A request to list the reassignments in progress.

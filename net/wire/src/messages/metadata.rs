@@ -2,7 +2,7 @@
 
 use crate::Uuid;
 use crate::codec::message::message;
-use quorate_raft::{Epoch, ErrorCode, NodeId};
+use quorate_types::{Epoch, ErrorCode, NodeId};
 
 /// The value of an authorized-operations field that was not requested.
 pub const OPERATIONS_UNKNOWN: i32 = i32::MIN;

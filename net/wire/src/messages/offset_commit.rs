@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::{Epoch, ErrorCode, Offset};
+use quorate_types::{Epoch, ErrorCode, Offset};
 
 message! {
     /// Stores offsets for a group.

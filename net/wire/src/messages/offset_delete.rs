@@ -3,7 +3,7 @@
 use crate::codec::message::message;
 use crate::offset_commit::OffsetCommitTopicResponse;
 use crate::offset_fetch::OffsetFetchTopic;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of an OffsetDelete request.

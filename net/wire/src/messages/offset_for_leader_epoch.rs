@@ -3,7 +3,7 @@
 
 use crate::codec::message::message;
 use crate::codec::refusal::RequestRejection;
-use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
     /// A request for the end offsets of leader epochs.

@@ -7,7 +7,7 @@ use crate::codec::message::{message, wire_format_for_version};
 use crate::codec::refusal::RequestRejection;
 use crate::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Reader, Uuid};
 use bytes::Bytes;
-use quorate_raft::{ErrorCode, Offset};
+use quorate_types::{ErrorCode, Offset};
 
 impl ProduceRequest {
     /// Decodes the beginning of a Produce request whose remainder is not available. Returns `None`

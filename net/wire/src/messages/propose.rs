@@ -3,7 +3,7 @@
 
 use crate::codec::message::message;
 use bytes::Bytes;
-use quorate_raft::{Epoch, ErrorCode, Offset};
+use quorate_types::{Epoch, ErrorCode, Offset};
 
 message! {
     /// State machine proposals and reads that a node forwards to the leader. The leader responds

@@ -1,7 +1,7 @@
 //! RemoveRaftVoter (api key 81): makes a voter an observer (KIP-853).
 
 use crate::codec::message::message;
-use quorate_raft::{DirectoryId, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, ErrorCode, NodeId};
 
 message! {
     /// Asks the leader to remove a voter.

@@ -14,7 +14,7 @@
 use super::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use crate::Uuid;
 use bytes::{Buf, BufMut, Bytes};
-use quorate_raft::Offset;
+use quorate_types::Offset;
 
 /// The value of `acks` that makes a Produce request a renewal.
 pub const RENEWAL_ACKS: i16 = 16_000;

@@ -1,7 +1,7 @@
 //! SaslHandshake (api key 17): the client names the mechanism of its login.
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// A request that selects the SASL mechanism.

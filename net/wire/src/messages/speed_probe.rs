@@ -8,7 +8,7 @@ use crate::codec::field::{Field, WireFormat};
 use crate::codec::message::message;
 use crate::{Reader, Writer};
 use bytes::Bytes;
-use quorate_raft::{Epoch, NodeId};
+use quorate_types::{Epoch, NodeId};
 
 /// The epoch that marks an AskState request as a probe. No leader has it.
 pub const SPEED_PROBE_EPOCH: Epoch = Epoch(-2);

@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use bytes::Bytes;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 message! {
     /// The body of a SyncGroup request.

@@ -1,7 +1,7 @@
 //! UpdateFeatures (api key 57): sets the level of a feature, such as `kraft.version` (KIP-584).
 
 use crate::codec::message::message;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 
 /// The [`FeatureUpdate::upgrade_type`] that forbids downgrades.
 pub const UPGRADE_ONLY: i8 = 1;

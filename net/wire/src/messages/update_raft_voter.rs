@@ -3,7 +3,7 @@
 
 use crate::LeaderEndpoint;
 use crate::codec::message::message;
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 message! {
     /// A voter's report of its endpoints and supported versions to the leader.

@@ -2,7 +2,7 @@
 
 use crate::codec::message::message;
 use crate::{NodeEndpoint, NodeStamp};
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
 message! {
     /// Asks for a vote.

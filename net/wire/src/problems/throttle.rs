@@ -1,6 +1,6 @@
 //! Rate limiting for log lines, some of which untrusted peers can trigger at will.
 
-use quorate_raft::Instant;
+use quorate_types::Instant;
 
 /// A fixed-window rate limiter for log lines that also counts the suppressed lines.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@
 use crate::codec::field::WireFormat;
 use crate::{Few, Name, Uuid};
 use bytes::Bytes;
-use quorate_raft::{DirectoryId, Epoch, ErrorCode, Offset};
+use quorate_types::{DirectoryId, Epoch, ErrorCode, Offset};
 
 /// A type for which random test values can be generated.
 pub(crate) trait Sample: Sized {

@@ -175,7 +175,7 @@ fn decompression_bomb_is_refused_at_the_size_limit() {
         assert_eq!(error, BatchError::Decompressed(LIMIT), "{codec}");
         assert_eq!(
             error.error_code(),
-            quorate_raft::ErrorCode::MESSAGE_TOO_LARGE
+            quorate_types::ErrorCode::MESSAGE_TOO_LARGE
         );
         let bytes = (batch.len() - BATCH_HEADER_BYTES) as u64;
         let mut enough = Decompressor::new();

@@ -4,12 +4,10 @@
 //! or a changed configuration can leave unusual ones. This also covers restarts.
 
 use super::*;
-use crate::{
-    Config, ElectionState, Endpoint, EpochStart, HistoryId, LogState, ReplicaKey, StoredHistory,
-    StoredState, VotersRecord,
-};
+use crate::{Config, Endpoint, LogState, ReplicaKey, StoredHistory, StoredState, VotersRecord};
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::format;
+use quorate_types::{ElectionState, EpochStart, HistoryId};
 
 /// The reference model: three marker files, and two facts that are only kept in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@
 
 use super::Guard;
 use crate::settings::ListenerSettings;
-use quorate_raft::{Endpoint, NodeId};
+use quorate_types::{Endpoint, NodeId};
 use quorate_wire::{LeaderEndpoint, ListenerKind};
 
 /// The name of the entry whose host is the node's rack. Commas separate the listeners in the

@@ -2,7 +2,7 @@
 
 use super::Guard;
 use crate::node::principal::Principal;
-use quorate_raft::Instant;
+use quorate_types::Instant;
 use quorate_wire::ApiKey;
 use quorate_wire::problems::throttle::Throttle;
 use quorate_wire::right::{Resource, Right};

@@ -18,8 +18,8 @@ use crate::node::principal::format_principal;
 use crate::node::rule_ref::{AclFilter, AclRuleRef, RESOURCE_TYPE_GROUP};
 use crate::node::rules::Rule;
 use crate::node::state::build_validated_rules;
-use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::AccessTables;
+use quorate_types::{ErrorCode, Offset};
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlteredUser,
 };

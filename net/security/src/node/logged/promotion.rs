@@ -2,7 +2,7 @@
 
 use super::tables::{AccessTablesView, allows_cluster_action};
 use crate::node::guard::Guard;
-use quorate_raft::NodeId;
+use quorate_types::NodeId;
 
 /// The source from which a restarted voter would take the right and the password of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

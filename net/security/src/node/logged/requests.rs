@@ -14,7 +14,7 @@ use crate::node::rule_ref::describe_acls_response;
 use crate::node::unsecured::answer_without_security;
 use crate::node::user_list::describe_users;
 use crate::tls::channel::Channel;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::describe_user_scram_credentials::{

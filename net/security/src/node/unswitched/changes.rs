@@ -10,7 +10,7 @@ use crate::node::rule_ref::{AclFilter, AclRuleRef};
 use crate::node::rules::Rule;
 use crate::node::state::LoadedSecurityConfig;
 use crate::node::unsecured::{NO_SASL_LISTENER_MESSAGE, answer_without_security};
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlteredUser,
 };

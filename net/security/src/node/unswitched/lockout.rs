@@ -10,7 +10,7 @@ use crate::node::principal::Principal;
 use crate::node::protection::{AccessControlLevel, ENFORCED_ACCESS_FILE_NAME};
 use crate::node::rewrite::replace_file_atomically;
 use crate::node::rules::Rights;
-use quorate_raft::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 use quorate_wire::problems::{Problem, ProblemKind};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;

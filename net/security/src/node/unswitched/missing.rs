@@ -13,7 +13,7 @@
 //! A node is locked in the same way if it starts with an empty log and less authentication than a
 //! voter has. It then also stops (`enforcing.rs`).
 
-use quorate_raft::{Instant, NodeId};
+use quorate_types::{Instant, NodeId};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;

@@ -6,7 +6,7 @@ use crate::node::reloader::PendingFileWrite;
 use crate::node::rule_ref::{AclFilter, AclRuleRef, describe_acls_response};
 use crate::node::unsecured::{NO_SASL_LISTENER_MESSAGE, answer_without_security};
 use crate::node::user_list::describe_users;
-use quorate_raft::ErrorCode;
+use quorate_types::ErrorCode;
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiRequest, ApiResponse};
 

@@ -7,7 +7,7 @@
 //! This limit applies in addition to the node's disk budget, because the work also competes with
 //! commits for the CPUs and the network.
 
-use crate::types::Instant;
+use crate::Instant;
 
 /// How long clients count as active after an append.
 const CLIENT_ACTIVITY_WINDOW_MS: u64 = 50;

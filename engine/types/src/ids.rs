@@ -1,10 +1,8 @@
-//! The basic types shared with the other crates: offsets, epochs, replica identities and time.
-//! Their names follow Kafka's.
+//! Offsets, epochs, and the identities and addresses of replicas. Their names follow Kafka's.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
-use core::time::Duration;
 
 /// Id of a node, as `node.id` in the configuration. Never negative for a replica; negative ids
 /// (-2, -3, ...) stand for bootstrap servers whose real id is not known.
@@ -82,53 +80,6 @@ pub struct VoterSet {
     voters: Vec<Voter>,
 }
 
-/// A monotonic time in nanoseconds from an arbitrary origin. The event loop reads the clock and
-/// passes the value in.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Instant(pub u64);
-
-impl Instant {
-    /// Returns the time elapsed since `earlier`, saturating at zero.
-    #[must_use]
-    pub fn since(self, earlier: Self) -> Duration {
-        Duration::from_nanos(self.0.saturating_sub(earlier.0))
-    }
-
-    /// Returns the instant `ms` milliseconds later.
-    #[must_use]
-    pub fn plus_ms(self, ms: u64) -> Self {
-        Self(self.0.saturating_add(ms.saturating_mul(1_000_000)))
-    }
-
-    /// Returns the instant `ms` milliseconds earlier, saturating at zero.
-    #[must_use]
-    pub fn minus_ms(self, ms: u64) -> Self {
-        Self(self.0.saturating_sub(ms.saturating_mul(1_000_000)))
-    }
-
-    /// Returns the earliest of the given deadlines, or `None` if none is set.
-    #[must_use]
-    pub fn earliest<const N: usize>(deadlines: [Option<Self>; N]) -> Option<Self> {
-        // This is on the hot path, so it uses a sentinel that no real deadline reaches.
-        const NEVER: Instant = Instant(u64::MAX);
-        let earlier = |first: Self, next: Option<Self>| next.map_or(first, |next| first.min(next));
-        let first = deadlines.into_iter().fold(NEVER, earlier);
-        (first != NEVER).then_some(first)
-    }
-
-    /// Returns the whole milliseconds elapsed since `earlier`, saturating at zero.
-    #[must_use]
-    pub fn ms_since(self, earlier: Self) -> u64 {
-        self.0.saturating_sub(earlier.0) / 1_000_000
-    }
-
-    /// Returns the whole microseconds elapsed since `earlier`, saturating at zero.
-    #[must_use]
-    pub fn us_since(self, earlier: Self) -> u64 {
-        self.0.saturating_sub(earlier.0) / 1000
-    }
-}
-
 impl DirectoryId {
     /// The all-zero value, which means that the directory id is unknown.
     pub const UNDEFINED: Self = Self([0; 16]);
@@ -142,7 +93,7 @@ impl DirectoryId {
 
 impl Endpoint {
     /// Stores a clone of this endpoint in `place`, unless it already holds one.
-    pub(crate) fn clone_into_option(&self, place: &mut Option<Self>) {
+    pub fn clone_into_option(&self, place: &mut Option<Self>) {
         let is_clone = |old: &Self| Arc::ptr_eq(&old.host, &self.host) && old.port == self.port;
         if !place.as_ref().is_some_and(is_clone) {
             *place = Some(self.clone());
@@ -174,7 +125,8 @@ impl Endpoint {
     }
 
     /// Returns a checksum of the address, which is never 0.
-    pub(crate) fn checksum(&self) -> u32 {
+    #[must_use]
+    pub fn checksum(&self) -> u32 {
         nonzero_checksum(self.host.bytes().chain(self.port.to_be_bytes()))
     }
 }
@@ -264,7 +216,8 @@ impl VoterSet {
     }
 
     /// Returns a checksum of the node ids and directory ids, which is never 0.
-    pub(crate) fn keys_checksum(&self) -> u32 {
+    #[must_use]
+    pub fn keys_checksum(&self) -> u32 {
         let bytes_of = |voter: &Voter| {
             let ReplicaKey { id, directory_id } = voter.key;
             id.to_be_bytes().into_iter().chain(directory_id.0)
