@@ -2,8 +2,8 @@
 
 use super::Outcome;
 use super::meter::parse_field;
-use quorate_engine::start::flush_probe::device_of;
 use quorate_ring::{Engine, Ring, RingConfig};
+use quorate_runtime::start::flush_probe::device_of;
 use quorate_storage::check_data_dir;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::fs;

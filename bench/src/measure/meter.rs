@@ -1,7 +1,7 @@
 //! Measures the CPU, memory and disk usage of a run, from `/proc` and `/sys`.
 
 use super::Outcome;
-use quorate_engine::start::flush_probe::device_of;
+use quorate_runtime::start::flush_probe::device_of;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Sub;

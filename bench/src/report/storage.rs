@@ -8,7 +8,7 @@ use crate::commands::storage::{log, open};
 use crate::measure::Outcome;
 use crate::measure::machine::io_engine;
 use crate::measure::table::{self, decimal};
-use quorate_engine::start::flush_probe::{self, Choice};
+use quorate_runtime::start::flush_probe::{self, Choice};
 use serde_json::json;
 use std::time::Duration;
 

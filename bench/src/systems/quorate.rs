@@ -16,7 +16,7 @@ use crate::measure::meter::bytes_written;
 use crate::measure::tasks::retry;
 use crate::measure::{Outcome, Plan};
 use quorate::dev::certs::Authority;
-use quorate_engine::start::flush_probe::{MEASURED, probe};
+use quorate_runtime::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, poll_until};
 use rustix::process::{Pid, Signal};

@@ -2,9 +2,9 @@
 
 use super::call_runner::AdminCallRunner;
 use super::node::Node;
-use crate::link::APPLICATION_STOP_REASON;
 use quorate_client::{Client, ClientError, ClientOptions, ReassignmentTracker};
 use quorate_raft::ErrorCode;
+use quorate_runtime::link::APPLICATION_STOP_REASON;
 use quorate_state::driver::Promise;
 use quorate_state::{Error, Peer, Pending, StateMachine, Status};
 use std::sync::Weak;
@@ -149,7 +149,7 @@ impl<S: StateMachine> Node<S> {
     /// Returns a view of what the node has made durable.
     #[doc(hidden)]
     #[must_use]
-    pub fn durable_progress(&self) -> std::sync::Arc<crate::durable::DurableProgress> {
+    pub fn durable_progress(&self) -> std::sync::Arc<quorate_runtime::durable::DurableProgress> {
         let durable = self.inner.admin_call_runner.channels.durable_progress.get();
         durable.cloned().expect("the node has started")
     }
@@ -157,7 +157,7 @@ impl<S: StateMachine> Node<S> {
     /// Returns a handle with which the application reports a problem of this node.
     #[doc(hidden)]
     #[must_use]
-    pub fn local_problem_reporter(&self) -> crate::own_problem::LocalProblemReporter {
+    pub fn local_problem_reporter(&self) -> quorate_runtime::own_problem::LocalProblemReporter {
         let problem = self
             .inner
             .admin_call_runner

@@ -5,9 +5,9 @@
 //! but get at most half of the thread's time while other work is waiting.
 #![allow(clippy::disallowed_methods)] // this thread times the state
 
-use crate::link::NodeChannels;
-use crate::loops::cpu_share::CpuYielder;
-use crate::thread_group;
+use quorate_runtime::link::NodeChannels;
+use quorate_runtime::loops::cpu_share::CpuYielder;
+use quorate_runtime::thread_group;
 use quorate_state::StateMachine;
 use quorate_state::driver::{APPLY_QUEUE_BYTES_MAX, Applier, ApplierTask};
 use quorate_storage::FileDisk;

@@ -1,9 +1,9 @@
 //! Runs `Node` calls that block or need a quorum client, each on its own thread.
 
-use crate::link::NodeChannels;
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_config::ServerConfig;
 use quorate_raft::Endpoint;
+use quorate_runtime::link::NodeChannels;
 use quorate_state::driver::Promise;
 use quorate_state::{Error, Pending};
 use std::pin::{Pin, pin};

@@ -3,9 +3,9 @@
 use super::directory::EmptyDirectoryAction;
 use super::free_port::PortReservation;
 use super::recovery::RecoveryOptions;
-use crate::start::restore::BackupWriter;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remote};
+use quorate_runtime::start::restore::BackupWriter;
 use quorate_state::Error;
 use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;

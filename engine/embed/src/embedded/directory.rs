@@ -2,13 +2,13 @@
 
 use super::recovery::{RecoveryOptions, recover};
 use super::start_error::{StartError, StartErrorCause};
-use crate::start::directory::format_if_empty;
-use crate::start::restore::{
-    BackupWriter, RestoreSource, has_unconfirmed_restore, restore_from_source,
-};
 use quorate_config::ServerConfig;
 use quorate_config::format::Meta;
 use quorate_config::meta_properties::{DIVERGENCE_MARKER_FILE, write_durably};
+use quorate_runtime::start::directory::format_if_empty;
+use quorate_runtime::start::restore::{
+    BackupWriter, RestoreSource, has_unconfirmed_restore, restore_from_source,
+};
 use quorate_state::driver::StateMachineSpec;
 use quorate_storage::{derived_state_in_snapshot, inspect_snapshot};
 use std::error::Error;

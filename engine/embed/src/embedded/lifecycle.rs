@@ -1,6 +1,6 @@
 //! Tracks a node's shutdown, and makes sure that calls racing with it get an error.
 
-use crate::link::{APPLICATION_STOP_REASON, NodeChannels};
+use quorate_runtime::link::{APPLICATION_STOP_REASON, NodeChannels};
 use quorate_state::driver::{Call, Promise};
 use quorate_state::{Error, Pending};
 use std::sync::atomic::{Ordering, fence};

@@ -5,9 +5,9 @@ use super::config::Config;
 use super::lifecycle::Lifecycle;
 use super::start_error::StartError;
 use super::threads;
-use crate::link::{APPLICATION_STOP_REASON, NodeChannels};
-use crate::machine::file_system::FileSystem;
 use quorate_client::{Client, ClientOptions};
+use quorate_runtime::link::{APPLICATION_STOP_REASON, NodeChannels};
+use quorate_runtime::machine::file_system::FileSystem;
 use quorate_state::driver::{
     Applier, Call, CallFactory, Promise, StateMachineSpec, may_wait_on_this_thread, panic_message,
 };

@@ -2,11 +2,11 @@
 
 use super::peer_probe::accepts_connections;
 use super::start_error::{StartError, StartErrorCause};
-use crate::start::error::log_open_error;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
+use quorate_runtime::start::error::log_open_error;
 use quorate_storage::{
     GapRule, ReplacementLog, SurvivingLog, finish_swap, is_swap_interrupted, lock_dir, lock_log_dir,
 };

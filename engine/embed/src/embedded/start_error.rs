@@ -3,9 +3,9 @@
 //! The engine's messages advise the author of an application, and name methods of `Config`. A
 //! server with its own flags, such as `quorate-etcd`, words its advice from the typed cause.
 
-use crate::start::error::{LiveCopyError, ServerError};
 use quorate_config::format::FormatError;
 use quorate_raft::{Endpoint, NodeId, Offset};
+use quorate_runtime::start::error::{LiveCopyError, ServerError};
 use quorate_storage::{LockError, RecoveryError, StateFileError};
 use std::fmt::Display;
 use std::path::PathBuf;

@@ -20,7 +20,7 @@ use super::error::Failure;
 use super::output::print_lines;
 use moment::{plan_moment, read_catalog};
 use quorate_archive::{ChainCheck, is_bucket};
-use quorate_engine::BackupWriter;
+use quorate_runtime::start::restore::BackupWriter;
 use std::path::Path;
 use std::sync::Arc;
 use users::{choose_users, describe_users};

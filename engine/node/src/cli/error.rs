@@ -6,10 +6,10 @@ use quorate_client::{ClientError, KeyError};
 use quorate_config::ConfigError;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::FILE_NAME;
-use quorate_engine::start::flush_probe::ProbeError;
-use quorate_engine::start::server::ServerError;
 use quorate_format::{BATCH_BYTES_MAX, BatchError};
 use quorate_raft::{Endpoint, NodeId, Offset};
+use quorate_runtime::start::flush_probe::ProbeError;
+use quorate_runtime::start::server::ServerError;
 use quorate_security::SecurityError;
 use quorate_storage::{
     BackupError, DataDirError, DumpError, LockError, RecoveryError, StorageError, VerifyFault,

@@ -13,12 +13,12 @@ use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
 };
 use quorate_config::{ServerConfig, meta_properties, uuid};
-use quorate_engine::FileSystem;
-use quorate_engine::machine::{io_engine, mount};
-use quorate_engine::start::flush_probe;
-use quorate_engine::start::flush_probe::Choice;
-use quorate_engine::start::server::Purpose;
 use quorate_raft::{ErrorCode, NodeId};
+use quorate_runtime::machine::file_system::FileSystem;
+use quorate_runtime::machine::{io_engine, mount};
+use quorate_runtime::start::flush_probe;
+use quorate_runtime::start::flush_probe::Choice;
+use quorate_runtime::start::server::Purpose;
 use quorate_security::{BackupAccessSummary, prepare_restore, require_acl_file};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
 use rustix::event::{PollFd, PollFlags, poll};

@@ -13,10 +13,10 @@ use quorate_config::format::FormatError;
 use quorate_config::keys::{self, Key};
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remotes, parse_voters};
-use quorate_engine::loops::raft_loop::LoopError;
-use quorate_engine::start::restore::{self, RestoreSource};
-use quorate_engine::start::server::{Purpose, ServerError};
 use quorate_raft::{Endpoint, NodeId};
+use quorate_runtime::loops::raft_loop::LoopError;
+use quorate_runtime::start::restore::{self, RestoreSource};
+use quorate_runtime::start::server::{Purpose, ServerError};
 use std::path::{Path, absolute};
 
 /// The name by which error messages refer to the command line as a configuration source.

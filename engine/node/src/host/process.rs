@@ -4,10 +4,10 @@ use crate::host::signals::NodeSignals;
 use crate::host::systemd;
 use crate::logging;
 use quorate_config::ServerConfig;
-use quorate_engine::start::server::{self, Purpose, ServerError};
-use quorate_engine::{Controls, Process};
 use quorate_observe::metrics::{LogQueue, RaftMetrics};
 use quorate_ring::Waker;
+use quorate_runtime::process::{Controls, Process};
+use quorate_runtime::start::server::{self, Purpose, ServerError};
 use std::io;
 use std::sync::Arc;
 

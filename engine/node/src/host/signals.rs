@@ -12,8 +12,8 @@
 //! container.
 
 use crate::logging;
-use quorate_engine::Controls;
-pub use quorate_engine::StopRequest;
+use quorate_runtime::process::Controls;
+pub use quorate_runtime::process::StopRequest;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::Signals;
 use signal_hook::{flag, low_level};

@@ -3,10 +3,10 @@
 
 use crate::common::scratch_dir;
 use allocation_counter::measure;
-use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord, stamp};
 use quorate_raft::{Epoch, Offset};
 use quorate_ring::Engine;
+use quorate_runtime::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
 use quorate_storage::disk_io::FlushMethod;
 

@@ -29,6 +29,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("engine/state", "quorate-state"),
     ("engine/config", "quorate-config"),
     ("engine/observe", "quorate-observe"),
+    ("engine/runtime", "quorate-runtime"),
     ("engine/embed", "quorate-engine"),
     ("engine/node", "quorate"),
     ("engine/testbed", "quorate-testbed"),
@@ -53,9 +54,8 @@ const APART: &[(&str, &[&str])] = &[
 /// The top-level modules of each layered crate. A module may use only modules listed after it.
 const PARTS: &[(&str, &[&str])] = &[
     (
-        "engine/embed",
+        "engine/runtime",
         &[
-            "embedded",
             "start",
             "loops",
             "link",
@@ -229,7 +229,7 @@ fn the_etcd_server_uses_only_the_public_api_of_the_engine() {
 fn engine_does_not_change_process_wide_state() {
     for (path, text) in files("rs")
         .iter()
-        .filter(|(path, _)| path.starts_with("engine/embed"))
+        .filter(|(path, _)| path.starts_with("engine/embed") || path.starts_with("engine/runtime"))
     {
         for word in [
             "signal_hook",

@@ -6,7 +6,7 @@ use crate::measure::latency::nanos_to_us;
 use crate::measure::machine::io_engine;
 use crate::measure::statistics::{median, median_us};
 use crate::measure::{Latencies, Outcome};
-use quorate_engine::loops::lone_log::LoneLog;
+use quorate_runtime::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
 use quorate_storage::disk_io::FlushMethod;
 use serde::{Deserialize, Serialize};

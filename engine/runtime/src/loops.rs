@@ -25,7 +25,7 @@
 
 pub mod background;
 pub mod client_loop;
-pub(crate) mod cpu_share;
+pub mod cpu_share;
 mod disk_budget;
 pub(crate) mod flush_tuner;
 pub(crate) mod history_writer;

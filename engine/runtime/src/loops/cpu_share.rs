@@ -21,7 +21,7 @@ const YIELD_CREDIT_MAX: Duration = Duration::from_millis(50);
 
 /// Yields the CPU between the steps of a computation, but for at most half of the time, so that
 /// other busy processes cannot starve it.
-pub(crate) struct CpuYielder {
+pub struct CpuYielder {
     /// The earliest time of the next yield.
     next_yield_at: Instant,
 }
@@ -35,7 +35,7 @@ impl Default for CpuYielder {
 }
 
 impl CpuYielder {
-    pub(crate) fn yield_if_due(&mut self) {
+    pub fn yield_if_due(&mut self) {
         let began = Instant::now();
         if self.next_yield_at <= began {
             std::thread::yield_now();

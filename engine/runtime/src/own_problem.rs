@@ -14,7 +14,7 @@ pub struct LocalProblemReporter {
 }
 
 impl LocalProblemReporter {
-    pub(crate) fn new(problems: Problems, clock: Clock, node_id: NodeId) -> Self {
+    pub fn new(problems: Problems, clock: Clock, node_id: NodeId) -> Self {
         Self {
             problems,
             clock,

@@ -143,13 +143,13 @@ impl ServerError {
     "{damage}. If this is a file backup of a running node, and no quorum is left, use `quorate \
      recover` or Config::recover_alone. That keeps the records before offset {recoverable_end}"
 )]
-pub(crate) struct LiveCopyError {
+pub struct LiveCopyError {
     pub damage: RecoveryError,
     pub recoverable_end: Offset,
 }
 
 /// Converts the `fault` of the log in `dir`, and names the way out if a recovery would accept it.
-pub(crate) fn log_open_error(dir: &Path, fault: RecoveryError) -> ServerError {
+pub fn log_open_error(dir: &Path, fault: RecoveryError) -> ServerError {
     let Some(recoverable_end) = live_copy_recoverable_end(dir, &fault) else {
         return fault.into();
     };

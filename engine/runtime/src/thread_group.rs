@@ -21,7 +21,7 @@ thread_local! {
     static GROUP: OnceCell<Arc<ThreadGroup>> = const { OnceCell::new() };
 }
 
-pub(crate) struct ThreadGroup {
+pub struct ThreadGroup {
     /// The tracing span that adds the node id to each event.
     span: tracing::Span,
     is_stopping: AtomicBool,
@@ -43,7 +43,7 @@ fn current() -> Option<Arc<ThreadGroup>> {
 
 /// Spawns a thread, in the calling thread's group if it has one. A thread that a pinned loop spawns
 /// leaves the loop's CPU.
-pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     spawn_boxed(name, Box::new(run))
 }
 
@@ -91,7 +91,7 @@ pub(crate) fn run_unless_stopped<T: Send + 'static>(
 }
 
 /// Returns whether the calling thread's node is shutting down, so that the thread must exit.
-pub(crate) fn is_stopping() -> bool {
+pub fn is_stopping() -> bool {
     GROUP.with(|group| {
         group
             .get()
@@ -100,7 +100,7 @@ pub(crate) fn is_stopping() -> bool {
 }
 
 /// Registers a callback that wakes a blocked thread when the node shuts down.
-pub(crate) fn register_shutdown_waker(wake: impl Fn() + Send + 'static) {
+pub fn register_shutdown_waker(wake: impl Fn() + Send + 'static) {
     current().inspect(|group| group.lock_resources().shutdown_wakers.push(Box::new(wake)));
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn keep_alive_until_exit(value: impl Send + 'static) {
 }
 
 impl ThreadGroup {
-    pub(crate) fn new(id: i32) -> Arc<Self> {
+    pub fn new(id: i32) -> Arc<Self> {
         Arc::new(Self {
             span: tracing::error_span!(parent: None, "node", id),
             is_stopping: AtomicBool::new(false),
@@ -125,7 +125,7 @@ impl ThreadGroup {
     }
 
     /// Adds the calling thread to the group and runs `work`. Returns `None` if it panics.
-    pub(crate) fn run_in_group<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> Option<T> {
+    pub fn run_in_group<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> Option<T> {
         GROUP.with(|group| _ = group.set(Arc::clone(self)));
         forbid_waiting_on_this_thread();
         let on_panic = |panic: Box<_>| {
@@ -152,7 +152,7 @@ impl ThreadGroup {
     }
 
     /// Signals the other threads to exit and joins them.
-    pub(crate) fn join(&self) {
+    pub fn join(&self) {
         self.signal_shutdown();
         let next = || self.lock_resources().threads.pop();
         while let Some(thread) = next() {

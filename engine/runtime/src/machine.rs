@@ -1,6 +1,6 @@
 //! Checks of the host's file system, I/O engine, resource limits and addresses.
 
-pub(crate) mod cgroup;
+pub mod cgroup;
 pub(crate) mod cpu_usage;
 pub(crate) mod file_modes;
 pub mod file_system;

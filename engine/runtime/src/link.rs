@@ -16,7 +16,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock, Weak};
 
-pub(crate) struct NodeChannels {
+pub struct NodeChannels {
     pub state_machine_spec: StateMachineSpec,
     pub apply_progress: Arc<Progress>,
     /// Application calls for the raft loop, bounded by the limit on open calls.
@@ -41,10 +41,7 @@ pub(crate) struct NodeChannels {
 }
 
 impl NodeChannels {
-    pub(crate) fn new(
-        state_machine_spec: StateMachineSpec,
-        apply_progress: Arc<Progress>,
-    ) -> Arc<Self> {
+    pub fn new(state_machine_spec: StateMachineSpec, apply_progress: Arc<Progress>) -> Arc<Self> {
         Arc::new(Self {
             state_machine_spec,
             apply_progress,
@@ -64,7 +61,7 @@ impl NodeChannels {
         })
     }
 
-    pub(crate) fn wake_raft_loop(&self) {
+    pub fn wake_raft_loop(&self) {
         self.process_controls
             .get()
             .and_then(|controls| controls.waker.get())
@@ -74,7 +71,7 @@ impl NodeChannels {
 
 /// The raft loop's side of the queues to the application and the apply thread. Dropping it ends the
 /// apply thread.
-pub(crate) struct RaftLoopChannels {
+pub struct RaftLoopChannels {
     pub shared: Arc<NodeChannels>,
     pub apply_sender: Sender<Vec<ApplierTask>>,
     /// The promise that `Node::start` waits on.
@@ -84,4 +81,4 @@ pub(crate) struct RaftLoopChannels {
 }
 
 /// The stop reason reported after a shutdown that the application requested.
-pub(crate) const APPLICATION_STOP_REASON: &str = "the program has stopped it";
+pub const APPLICATION_STOP_REASON: &str = "the program has stopped it";

@@ -34,7 +34,6 @@ use crate::loops::disk_budget::{DiskBudget, freeing};
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
 use crate::machine::cpu_usage::SharedCpuUsage;
-pub use crate::released::Task;
 use crate::thread_group;
 use bytes::Bytes;
 pub use quorate_observe::metrics::BackgroundCounts;

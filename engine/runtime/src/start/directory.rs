@@ -22,10 +22,7 @@ const OFFLINE_CONFIG_FILE: &str = "commands.properties";
 
 /// Formats the data directory unless it is already formatted, restoring `backup` if given. Changes
 /// nothing if the file system or a certificate is unsuitable, or if a port is in use.
-pub(crate) fn format_if_empty(
-    config: &ServerConfig,
-    backup: Option<&Path>,
-) -> Result<(), ServerError> {
+pub fn format_if_empty(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
     let dir = &config.log_dir;
     let takes_any = config.allows_any_file_system();
     if Meta::read(dir).map_err(FormatError::from)?.is_some() {

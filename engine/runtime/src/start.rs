@@ -1,7 +1,7 @@
 //! Node startup. `server.rs` runs the steps in order.
 
-pub(crate) mod directory;
-pub(crate) mod error;
+pub mod directory;
+pub mod error;
 pub mod flush_probe;
 mod next_start;
 mod old_address;

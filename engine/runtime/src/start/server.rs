@@ -82,7 +82,7 @@ pub fn run(
 
 /// Runs a node with an optional state machine. Returns the reason if a failed or missing state
 /// machine stopped it.
-pub(crate) fn run_with_state_machine(
+pub fn run_with_state_machine(
     config: ServerConfig,
     start_mode: Purpose,
     process: impl Process,
