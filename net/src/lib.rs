@@ -1,5 +1,7 @@
 //! A node's network layer: accepted connections, and outgoing links to other nodes.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! - [`Connection`] is the server side of the Kafka protocol without I/O. It decodes bytes into
 //!   requests and encodes responses in order.
 //! - The default `server` feature adds the accepted sockets of an event loop ([`connection_set`]),

@@ -105,6 +105,7 @@ impl Identity {
         self.known_cluster_id().is_some_and(|own| own != cluster_id)
     }
 
+    /// Returns whether a request with this cluster id, or without any, must be refused.
     #[must_use]
     pub fn rejects_cluster_id(&self, cluster_id: Option<&str>) -> bool {
         match cluster_id {

@@ -1,5 +1,7 @@
 //! The durable log: Kafka-compatible segments with group commit, crash recovery and snapshots.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! - [`open_log`] recovers or creates a log. It truncates torn writes but reports corruption of
 //!   durable data, so that acknowledged records are not silently dropped.
 //! - [`LogWriter`] collects appends into *write groups* that share one fsync. It is a sans-I/O

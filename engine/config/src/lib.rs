@@ -1,5 +1,7 @@
 //! Parses and validates a node's configuration, which uses Kafka's keys in a Java properties file.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! [`ServerConfig::from_file`] is the main entry point. It rejects unknown keys and invalid values,
 //! because an operator would rely on a setting that was silently ignored, and it reports all errors
 //! at once. It does not resolve host names, open the files that settings refer to, or start

@@ -7,10 +7,12 @@
 //! - `start` interprets etcd's flags, prepares the data directory and runs a member.
 //! - `transfer` implements the subcommands that migrate data from and to etcd.
 //!
-//! See docs/etcd.md for the manual. This library exists for the `quorate-etcd` binary and its
-//! tests, and its API can change in any release.
+//! See docs/etcd.md for the manual.
+//!
+//! This crate is internal to Quorate, and its API may change in any release.
 
 #![forbid(unsafe_code)]
+#![allow(missing_docs)] // the modules of this program are public only for its tests
 #![allow(clippy::disallowed_methods)] // this code never runs on the engine's event loops
 
 pub mod api;

@@ -1,5 +1,7 @@
 //! The fuzz targets. Each takes arbitrary bytes and panics only if the code under test has a bug.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! The targets are plain functions, so `cargo test` can replay the corpus on the stable compiler,
 //! and the libFuzzer binaries are one-line wrappers. Besides the absence of panics, each target
 //! checks a property of the accepted inputs, such as an encoding round trip or agreement between

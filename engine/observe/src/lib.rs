@@ -1,5 +1,7 @@
 //! Observability for a running node: metrics, health checks and the admin HTTP listener.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! ```text
 //! event loops --write--> metrics <--read-- admin thread <-- HTTP clients
 //! raft loop   <------ status request ----- admin thread

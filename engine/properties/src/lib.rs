@@ -1,6 +1,8 @@
 //! A parser and writer for Java's `.properties` format, which is used by configuration files and
 //! `meta.properties`.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! The parser accepts the syntax of `java.util.Properties.load`: comments, line continuations,
 //! escapes, and `=`, `:` or whitespace as the separator. The writer matches `store`. The crate does
 //! not know which keys exist.

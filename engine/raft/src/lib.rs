@@ -1,5 +1,7 @@
 //! KIP-595, the Raft protocol of Kafka's metadata quorum, as a pure state machine.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! The crate reads no clock, performs no I/O and takes its randomness from a seeded generator, so
 //! every run can be replayed. The caller, called the *driver*, feeds [`Raft`] with inputs and
 //! executes the resulting [`Output`]s in order. Record data never passes through the crate.

@@ -30,7 +30,9 @@ use quorate_types::{ElectionState, Epoch, Holder, Instant, Offset};
 /// The stored state that a replica starts with.
 #[derive(Debug)]
 pub struct StoredState {
+    /// The contents of the quorum-state file.
     pub election: ElectionState,
+    /// The extent and the epochs of the log.
     pub log: LogState,
     /// The epoch of the record before the log start, if known from a snapshot.
     pub log_start_epoch: Option<Epoch>,
@@ -54,6 +56,7 @@ pub struct StoredState {
     pub may_lead: bool,
     /// Whether a voter may detect a silent leader before the fetch timeout.
     pub has_fast_failure_detection: bool,
+    /// The rule by which an empty replica takes part in creating a quorum.
     pub bootstrap_policy: BootstrapPolicy,
     /// The hash of the configured quorum name, if any.
     pub quorum_name_hash: Option<u64>,

@@ -1,5 +1,7 @@
 //! One member of a Quorate quorum, as a state machine without I/O.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! A driver (the node's raft loop, the simulator or the fuzzer) feeds in messages, disk completions
 //! and the current time, and executes the work that the member emits. The member itself starts no
 //! threads, opens no files or sockets, and reads no clock, so all drivers exercise the same code.

@@ -64,6 +64,7 @@ pub enum Work {
 /// An output of the replica. The member passes work on to the driver and handles the rest itself.
 #[derive(Debug)]
 pub enum Emitted {
+    /// An action for the driver.
     Work(Work),
     /// This many batches have been appended. The driver must take each of them from
     /// `Member::take_appended_batch`, and pass it to the log writer.

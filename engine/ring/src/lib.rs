@@ -1,5 +1,7 @@
 //! Completion-based I/O for Quorate's event loops.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! A commit involves sockets, disk writes, an fsync and timers. A [`Ring`] lets one thread start
 //! all of these and wait for any of them, usually in one system call. It runs on io_uring, or with
 //! the same semantics on epoll and a thread pool where io_uring is forbidden, as in many

@@ -16,8 +16,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock, Weak};
 
+/// The queues and handles that an application shares with the threads of its embedded node.
 pub struct NodeChannels {
+    /// The description of the application's state machine.
     pub state_machine_spec: StateMachineSpec,
+    /// The progress of the apply thread.
     pub apply_progress: Arc<Progress>,
     /// Application calls for the raft loop, bounded by the limit on open calls.
     pub queued_calls: SegQueue<Call>,
@@ -29,18 +32,26 @@ pub struct NodeChannels {
     pub is_stopping: AtomicBool,
     /// Empty vectors returned to the raft loop for reuse.
     pub recycled_apply_batches: ArrayQueue<Vec<ApplierTask>>,
+    /// The means to wake and stop the raft loop. The start sets this and the following fields.
     pub process_controls: OnceLock<Controls>,
+    /// The node's certificates, users and ACLs.
     pub node_security: OnceLock<Arc<Guard>>,
+    /// The file system of the data directory.
     pub file_system: OnceLock<FileSystem>,
+    /// The application's way to add to the node's list of problems.
     pub local_problem_reporter: OnceLock<LocalProblemReporter>,
+    /// The pages of the admin listener.
     pub admin_endpoints: OnceLock<Weak<Pages>>,
+    /// The position that the node has made durable.
     pub durable_progress: OnceLock<Arc<DurableProgress>>,
+    /// The HTTP pages that the peer listener serves.
     pub peer_http_pages: OnceLock<HttpPages>,
     /// Observers to which this leader should announce itself.
     pub observers_to_invite: ArrayQueue<Peer>,
 }
 
 impl NodeChannels {
+    /// Creates empty queues for a node that has not started yet.
     pub fn new(state_machine_spec: StateMachineSpec, apply_progress: Arc<Progress>) -> Arc<Self> {
         Arc::new(Self {
             state_machine_spec,
@@ -61,6 +72,7 @@ impl NodeChannels {
         })
     }
 
+    /// Wakes the raft loop, if it has started.
     pub fn wake_raft_loop(&self) {
         self.process_controls
             .get()
@@ -72,7 +84,9 @@ impl NodeChannels {
 /// The raft loop's side of the queues to the application and the apply thread. Dropping it ends the
 /// apply thread.
 pub struct RaftLoopChannels {
+    /// The part that the application also holds.
     pub shared: Arc<NodeChannels>,
+    /// The queue of work for the apply thread.
     pub apply_sender: Sender<Vec<ApplierTask>>,
     /// The promise that `Node::start` waits on.
     pub startup_promise: Option<Arc<Promise<()>>>,

@@ -14,6 +14,7 @@ pub struct LocalProblemReporter {
 }
 
 impl LocalProblemReporter {
+    /// Creates a reporter for the problems of node `node_id`.
     pub fn new(problems: Problems, clock: Clock, node_id: NodeId) -> Self {
         Self {
             problems,

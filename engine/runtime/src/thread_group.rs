@@ -21,6 +21,7 @@ thread_local! {
     static GROUP: OnceCell<Arc<ThreadGroup>> = const { OnceCell::new() };
 }
 
+/// The threads of one node, which stop together.
 pub struct ThreadGroup {
     /// The tracing span that adds the node id to each event.
     span: tracing::Span,
@@ -115,6 +116,7 @@ pub(crate) fn keep_alive_until_exit(value: impl Send + 'static) {
 }
 
 impl ThreadGroup {
+    /// Creates an empty group for the threads of node `id`.
     pub fn new(id: i32) -> Arc<Self> {
         Arc::new(Self {
             span: tracing::error_span!(parent: None, "node", id),

@@ -1,5 +1,7 @@
 //! A harness that runs real Quorate nodes on one machine and injects faults into them.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! Tests, benchmarks and the simulator's checks of real processes all start their nodes through
 //! [`Cluster`]. [`Voters`] is a cluster of `quorate` processes. A [`Network`] between them delays
 //! and cuts connections. [`MachineLock`] and [`PortBlock`] let many clusters share the machine,

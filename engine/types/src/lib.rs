@@ -1,5 +1,7 @@
 //! The ids, offsets, error codes and other small types that all layers of Quorate share.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! They have a crate of their own, so that the client, the ring and the codecs do not depend on the
 //! Raft core.
 #![no_std]

@@ -35,6 +35,7 @@ impl Pacer {
     /// The configured rate that lets the speed of the disk decide the pace of catch-up.
     pub const RATE_FROM_DISK_SPEED: u64 = (1 << 40) - 1;
 
+    /// Creates a limiter with a base rate, and with the budget that each appended byte adds.
     #[must_use]
     pub fn new(bytes_per_s: u64, budget_per_appended_byte: u64) -> Self {
         Self {

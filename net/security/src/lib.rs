@@ -1,5 +1,7 @@
 //! TLS, SASL authentication and ACL authorization for Kafka protocol connections.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! This crate sits between a socket and the protocol. It does no network I/O: the caller feeds in
 //! received bytes and sends the bytes that come out.
 //!

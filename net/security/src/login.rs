@@ -98,6 +98,7 @@ pub struct LoginAnswer {
 }
 
 impl Login {
+    /// Creates the state of a connection that has not logged in yet.
     pub fn new(
         mechanisms: Arc<[Mechanism]>,
         users: CurrentUsersFn<Users>,
@@ -229,6 +230,7 @@ impl Login {
         is_plain
     }
 
+    /// Returns whether the login waits for the check of a password.
     pub fn is_checking_password(&self) -> bool {
         matches!(self.state, SaslState::Checking(_))
     }

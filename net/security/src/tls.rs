@@ -176,13 +176,17 @@ pub(crate) fn build_listener_config(
 
 /// The loaded certificates and the options of a TLS listener.
 pub struct ListenerTlsOptions {
+    /// The listener's certificate chain and private key.
     pub certified_key: Arc<CertifiedKey>,
     /// The certificates that may sign those of clients, or `None` to ask clients for none.
     pub trusted_certificates: Option<Vec<CertificateDer<'static>>>,
     /// Whether a client that is asked for a certificate must present one.
     pub requires_client_certificate: bool,
+    /// The requirements for the certificates of clients.
     pub certificate_rules: CertificateRules,
+    /// The protocol versions that the listener accepts.
     pub tls_versions: Vec<&'static SupportedProtocolVersion>,
+    /// The cipher suites that the listener accepts.
     pub cipher_suites: Vec<SupportedCipherSuite>,
     /// The application protocols that the listener offers through ALPN.
     pub alpn_protocols: Vec<Vec<u8>>,

@@ -87,6 +87,7 @@ impl Slot {
         }
     }
 
+    /// Returns whether the request has its response.
     #[must_use]
     pub fn is_answered(&self) -> bool {
         self.request_state == RequestState::Answered

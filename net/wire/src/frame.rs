@@ -302,6 +302,7 @@ impl FrameReader {
         self.detach_large_frame();
     }
 
+    /// Returns whether the reader is skipping the rest of a frame.
     pub fn is_discarding(&self) -> bool {
         self.bytes_to_discard > 0
     }

@@ -67,6 +67,7 @@ impl ClientHints {
         request.client_software_name == SOFTWARE_NAME
     }
 
+    /// Adds the hints to the features of an ApiVersions response.
     pub fn add_to_response(self, response: &mut ApiVersionsResponse) {
         let names = [
             self.may_merge_appends
@@ -86,6 +87,7 @@ impl ClientHints {
         response.supported_features.extend(features);
     }
 
+    /// Reads the hints from the features of an ApiVersions response.
     #[must_use]
     pub fn from_response(response: &ApiVersionsResponse) -> Self {
         let value = |prefix| {

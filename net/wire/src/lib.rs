@@ -1,5 +1,7 @@
 //! Encodes and decodes Kafka protocol messages and frames, without I/O.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! [`frame`] splits a byte stream into frames. Each frame holds a header and a body, which decodes
 //! into an [`ApiRequest`] or [`ApiResponse`]. Every API has a module that declares its fields with
 //! their types, versions and defaults, mirroring Kafka's schemas. Quorate's extensions use tags

@@ -13,6 +13,7 @@ macro_rules! operations {
         }
 
         impl Operation {
+            /// All operations.
             pub const EACH: &[Self] = &[$(Self::$name,)*];
 
             /// Returns Kafka's name for the operation.

@@ -1,6 +1,7 @@
 //! The archive of a continuous backup: immutable files in a directory or a bucket.
 //! `docs/archive-reference.md` describes the format.
-//! This crate is internal to Quorate's commands, and its API may change in any release.
+//!
+//! This crate is internal to Quorate, and its API may change in any release.
 //!
 //! Each *run* of the archiver writes one file. The first run of a *chain* writes a *base*, which
 //! has what a backup has. Each later run writes a *piece* with the batches since the run before it.

@@ -28,7 +28,9 @@ const DELETE_EDIT_TAG: u8 = 2;
 /// The identifier of an access control table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessControlTable {
+    /// The credentials of the users.
     Users,
+    /// The ACL rules.
     Rules,
     /// The number of rules for each kind of resource.
     Resources,
@@ -37,18 +39,24 @@ pub enum AccessControlTable {
 }
 
 impl AccessControlTable {
+    /// All tables.
     pub const ALL: [Self; 4] = [Self::Users, Self::Rules, Self::Resources, Self::Facts];
 }
 
 /// One edit of the access control tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum AccessControlEdit<'a> {
+    /// Empties all tables.
     Clear,
     /// Sets a key in a row, or deletes it if `value` is `None`.
     Set {
+        /// The table that has the row.
         table: AccessControlTable,
+        /// The name of the row.
         row: &'a [u8],
+        /// The key within the row.
         key: &'a [u8],
+        /// The new value.
         value: Option<&'a [u8]>,
     },
 }
@@ -75,6 +83,7 @@ impl<'a> AccessControlEdit<'a> {
         }
     }
 
+    /// Decodes an edit from the front of `rest`. Returns `None` if it is malformed.
     pub fn decode_from(rest: &mut &'a [u8]) -> Option<Self> {
         let kind = rest.try_get_u8().ok()?;
         if kind == CLEAR_EDIT_TAG {

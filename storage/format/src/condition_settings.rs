@@ -24,9 +24,11 @@ const EXPIRY_START_SETTING: &str = "expiry.start.offset";
 /// The level of support for conditional appends, as chosen by the `conditions` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConditionSupport {
+    /// Conditions are refused.
     Off,
     /// Only conditions that need no key index are supported.
     End,
+    /// Conditions on keys and on the end of the log are checked.
     On,
 }
 
@@ -39,6 +41,7 @@ const SUPPORT_LEVEL_NAMES: [(ConditionSupport, &str); 3] = [
 /// A log's settings for conditional appends, reads by key and expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConditionSettings {
+    /// The kinds of conditions that the log accepts.
     pub support_level: ConditionSupport,
     /// The maximum number of live (not deleted) keys in the log.
     pub live_keys_max: i64,
@@ -58,6 +61,7 @@ impl Default for ConditionSettings {
 }
 
 impl ConditionSettings {
+    /// The names by which an operator changes these settings.
     pub const SETTING_NAMES: [&str; 3] = ["conditions", "conditions.keys.max", "expiry"];
 
     /// Changes one setting, like [`CleanupPolicy::set`](crate::CleanupPolicy::set).
@@ -154,6 +158,7 @@ impl ConditionSettings {
         )
     }
 
+    /// Appends the encoded settings to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.put_u8(self.support_level as u8 | self.expiry_start.map_or(0, |_| EXPIRY_FLAG));
         out.put_i64(self.live_keys_max);
@@ -162,6 +167,7 @@ impl ConditionSettings {
         }
     }
 
+    /// Decodes the settings from the front of `rest`. Returns `None` if they are malformed.
     pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
         let first = rest.try_get_u8().ok()?;
         let support_level = SUPPORT_LEVEL_NAMES

@@ -199,6 +199,7 @@ pub struct FailedCondition {
 }
 
 impl FailedCondition {
+    /// Describes the condition `name` of a batch's record, and the offset that was found instead.
     #[must_use]
     pub fn new(record: u32, name: &'static str, actual: Option<Offset>) -> Self {
         Self {

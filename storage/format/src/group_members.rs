@@ -41,12 +41,14 @@ pub fn decode_group_members_batch(batch: &[u8]) -> Option<(String, &[u8])> {
     )
 }
 
+/// Appends the name of a group and its encoded members to `out`.
 pub fn encode_group_members(out: &mut Vec<u8>, group: &str, members: &[u8]) {
     encode_string(out, group);
     out.put_u32(u32::try_from(members.len()).expect("the coordinator limits members"));
     out.put_slice(members);
 }
 
+/// Decodes a group's name and its encoded members from the front of `rest`.
 pub fn decode_group_members<'a>(rest: &mut &'a [u8]) -> Option<(String, &'a [u8])> {
     let group = decode_string(rest)?;
     let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;

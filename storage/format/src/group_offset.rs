@@ -57,6 +57,7 @@ pub fn group_offset_in(batch: &[u8]) -> Option<(String, Option<CommittedOffset>)
     )
 }
 
+/// Appends the name of a group and its committed offset to `out`. `None` deletes the offset.
 pub fn encode_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&CommittedOffset>) {
     encode_string(out, group);
     out.put_u8(offset.is_some().into());
@@ -68,6 +69,7 @@ pub fn encode_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&Commi
     }
 }
 
+/// Decodes a group's name and its committed offset from the front of `rest`.
 pub fn decode_group_offset(rest: &mut &[u8]) -> Option<(String, Option<CommittedOffset>)> {
     let group = decode_string(rest)?;
     if rest.try_get_u8().ok()? == 0 {

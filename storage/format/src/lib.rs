@@ -1,5 +1,7 @@
 //! Encoders and decoders for the contents of a log directory.
 //!
+//! This crate is internal to Quorate, and its API may change in any release.
+//!
 //! The crate covers Kafka's record batches, control records and state files, and Quorate's
 //! additions to them, such as the [`Mark`] that accompanies each write group. It performs no I/O
 //! and reads no clock.

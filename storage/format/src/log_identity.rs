@@ -34,8 +34,11 @@ struct Json {
 /// The decoded content of the `quorate-log` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogFormat {
+    /// The identity of the log.
     pub identity: LogIdentity,
+    /// The log version, which may have the flag for access control.
     pub version: u8,
+    /// Whether the voters are stored in the log.
     pub stores_voter_set: bool,
 }
 
@@ -77,6 +80,7 @@ pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
 }
 
 impl LogFormat {
+    /// Returns the contents of the file.
     pub fn encode(self) -> Vec<u8> {
         let number = log_version_number(self.version);
         let json = Json {
@@ -89,6 +93,7 @@ impl LogFormat {
         (text + "\n").into_bytes()
     }
 
+    /// Parses the contents of the file, and refuses a version that this release cannot read.
     pub fn decode(bytes: &[u8]) -> Result<Self, FileFormatError> {
         let json: Json =
             serde_json::from_slice(bytes).map_err(|e| malformed_file_error(e.to_string()))?;

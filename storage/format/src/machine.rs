@@ -64,6 +64,7 @@ impl StateMachineRecord {
         )?)
     }
 
+    /// Appends the encoded record to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.put_u16(self.lowest_voter_version);
         out.put_u8(self.is_compacted.into());
@@ -71,6 +72,7 @@ impl StateMachineRecord {
         out.put_slice(self.name.as_bytes());
     }
 
+    /// Decodes a record from the front of `rest`. Returns `None` if it is malformed.
     pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
         let mut fields = rest.split_off(..4)?;
         Some(Self {
@@ -120,12 +122,14 @@ pub struct StateImageMetadata {
 /// A snapshot batch that is meant for the state machine and hidden from consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateMachineBatch<'a> {
+    /// A piece of the serialized state.
     Piece(&'a [u8]),
     /// Marks a restore from backup, after which the log continues at the given offset.
     Restore(Offset),
 }
 
 impl<'a> StateMachineBatch<'a> {
+    /// Encodes this as a control batch.
     pub fn encode(self) -> Vec<u8> {
         match self {
             Self::Piece(bytes) => build_control_batch(-1, STATE_CHUNK_RECORD_TYPE, bytes),
@@ -135,6 +139,7 @@ impl<'a> StateMachineBatch<'a> {
         }
     }
 
+    /// Decodes a control batch. Returns `None` if it is not meant for the state machine.
     pub fn decode(batch: &'a [u8]) -> Option<Self> {
         let restore = || {
             Some(Self::Restore(Offset(

@@ -20,16 +20,23 @@ const REFUSAL_RECORD_TYPE: i16 = 10_003;
 /// A logged rejection of a batch, which lets a later leader reject a retry in the same way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RefusedBatchRecord {
+    /// The id of the batch's producer.
     pub producer_id: i64,
+    /// The epoch of that producer.
     pub producer_epoch: i16,
+    /// The sequence number of the batch's first record.
     pub first_sequence: i32,
+    /// The sequence number of the batch's last record.
     pub last_sequence: i32,
+    /// The CRC in the batch's header.
     pub crc: u32,
     /// The first sequence number in the producer's current run of consecutively rejected batches.
     pub refused_run_first_sequence: i32,
     /// The CRC of the refused batch at `refused_run_first_sequence`.
     pub refused_run_first_crc: u32,
+    /// The error with which the batch was rejected.
     pub error: ErrorCode,
+    /// The condition that failed, if one caused the rejection.
     pub failed_condition: Option<FailedCondition>,
 }
 
@@ -53,6 +60,7 @@ impl RefusedBatchRecord {
         )
     }
 
+    /// Appends the encoded record to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.put_i64(self.producer_id);
         out.put_i16(self.producer_epoch);
@@ -73,6 +81,7 @@ impl RefusedBatchRecord {
         out.put_i64(failed.actual.map_or(-1, |actual| actual.0));
     }
 
+    /// Decodes a record from the front of `rest`. Returns `None` if it is malformed.
     pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
         let mut fields = rest.split_off(..Self::ENCODED_BYTES)?;
         Some(Self {

@@ -15,7 +15,9 @@ use std::borrow::Cow;
 /// A lightweight view of a record, used for compaction and filtering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyedRecord<'a> {
+    /// The offset of the record.
     pub offset: Offset,
+    /// The key of the record, if it has one.
     pub key: Option<&'a [u8]>,
     /// Whether the record has a value. A keyed record without one is a tombstone.
     pub has_value: bool,
@@ -24,6 +26,7 @@ pub struct KeyedRecord<'a> {
 }
 
 impl<'a> KeyedRecord<'a> {
+    /// Returns the value, or `None` for a tombstone.
     #[must_use]
     pub fn value(&self) -> Option<&'a [u8]> {
         read_nullable_bytes(&mut &*self.value_and_headers, "").ok()?

@@ -80,7 +80,9 @@ pub struct SnapshotHeader {
     /// The log range that the snapshot covers. `None` for Kafka's snapshots, which have their ID
     /// only in the file name.
     pub log_range: Option<SnapshotLogRange>,
+    /// The id of the cluster that made the snapshot.
     pub cluster_id: Option<String>,
+    /// The state that was derived from the batches which the snapshot replaces.
     pub encoded_derived_state: Option<Vec<u8>>,
     /// The end offset and creation time (in milliseconds) of earlier snapshots, oldest first.
     pub earlier_snapshots: Vec<(Offset, i64)>,
@@ -89,8 +91,11 @@ pub struct SnapshotHeader {
     pub first_tombstone_offset: Option<Offset>,
     /// The offset from which compaction has kept all tombstones, or `None` if unknown.
     pub tombstones_kept_from_offset: Option<Offset>,
+    /// The voters at the end of the snapshot, if the log stores them.
     pub voters: Option<LoggedVoters>,
+    /// A description of the state machine's image, if the snapshot has one.
     pub state_image: Option<StateImageMetadata>,
+    /// The id of the log from which the snapshot was made.
     pub history_id: Option<HistoryId>,
     /// Flags for the access control of a backup's quorum, which `quorate-security` interprets.
     pub access_control_flags: u8,
@@ -99,6 +104,7 @@ pub struct SnapshotHeader {
 /// The log range that a snapshot covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotLogRange {
+    /// The end offset and the last epoch of the range.
     pub snapshot_id: OffsetAndEpoch,
     /// The first offset that consumers can ask for.
     pub first_readable_offset: Offset,

@@ -53,11 +53,13 @@ impl AccessTables {
     /// The size limit for all tables, which are stored in a snapshot's first batch.
     pub const ENCODED_BYTES_MAX: usize = 48 << 20;
 
+    /// Returns the row `name` of a table.
     #[must_use]
     pub fn row(&self, table: AccessControlTable, name: &[u8]) -> Option<&AccessRow> {
         self.rows[table as usize].get(name).map(|row| &**row)
     }
 
+    /// Returns the value of a key in a row.
     #[must_use]
     pub fn get(&self, table: AccessControlTable, row: &[u8], key: &[u8]) -> Option<&[u8]> {
         self.row(table, row)?.get(key).map(|value| &**value)
@@ -72,6 +74,7 @@ impl AccessTables {
         rows
     }
 
+    /// Returns the number of rows in a table.
     #[must_use]
     pub fn row_count(&self, table: AccessControlTable) -> usize {
         self.rows[table as usize].len()
@@ -97,6 +100,7 @@ impl AccessTables {
         copied.unwrap_or(usize::MAX).min(self.encoded_bytes)
     }
 
+    /// Applies one edit from the log.
     pub fn apply(&mut self, edit: AccessControlEdit<'_>) {
         let AccessControlEdit::Set {
             table,

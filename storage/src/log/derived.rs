@@ -37,6 +37,7 @@ pub struct DerivedState {
     /// The settings for conditional appends, or `None` if they were never set. Setting them
     /// requires log format version 2.
     pub condition_settings: Option<ConditionSettings>,
+    /// The latest rejected batches, whose retries must be rejected too.
     pub refused_batches: LatestRefusedBatches,
     /// The state machine that the log belongs to, if any. When this is set, `condition_settings` is
     /// set too.

@@ -33,6 +33,7 @@ use quorate_raft::{Epoch, HistoryId, Offset};
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The name of the saved key index in the log's directory.
 pub const KEY_INDEX_FILE_NAME: &str = "quorate-keys.tmp";
 const MAGIC: u32 = u32::from_be_bytes(*b"QKEY");
 const VERSION: u32 = 1;
@@ -42,16 +43,22 @@ const CHUNK_HEADER_BYTES: usize = 8;
 /// The reason why a saved key index cannot be written or used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyIndexFileError {
+    /// The file cannot be read or written.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// The log cannot be read.
     #[error("a batch that the index covers cannot be read: {0}")]
     Log(#[from] ReadError),
+    /// The file is malformed, or fails its checksum.
     #[error("the file is damaged, or comes from a later release")]
     Damaged,
+    /// The file describes a log with another history id.
     #[error("the file belongs to another history of the log")]
     OtherHistory,
+    /// The file describes records that the log does not have.
     #[error("the log no longer has the records that the file was made from")]
     OtherRecords,
+    /// The disk has too little free space for the file.
     #[error("the disk has too little free space for about {0} bytes")]
     NoSpace(u64),
 }
@@ -59,7 +66,9 @@ pub enum KeyIndexFileError {
 /// The log and the records that a saved key index describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyIndexScope {
+    /// The id of the log.
     pub history_id: HistoryId,
+    /// The secret with which the keys were hashed.
     pub hash_secret: (u64, u64),
     /// The earliest offset of the log, from which the index was built.
     pub start_offset: Offset,
@@ -72,8 +81,10 @@ pub struct KeyIndexScope {
 /// The header of a complete key index file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyIndexFile {
+    /// The log and the records that the file describes.
     pub scope: KeyIndexScope,
     log_fingerprint: LogFingerprint,
+    /// The size of the file.
     pub bytes: u64,
     chunks_checksum: u32,
 }

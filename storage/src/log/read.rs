@@ -61,9 +61,11 @@ pub struct ReadPlan {
 pub enum ReadRequester {
     /// The node itself, which is waiting for the records.
     Node,
+    /// A client that reads the log.
     Consumer,
     /// A replica that catches up, or loads a snapshot.
     Replica,
+    /// The background check for damage.
     Scrub,
     /// The job that builds the next snapshot.
     Snapshot,
@@ -93,11 +95,13 @@ impl ReadPlan {
         self.requester == ReadRequester::Consumer && self.max_bytes >= LARGE_READ_BYTES
     }
 
+    /// Sets the origin of the read.
     #[must_use]
     pub fn with_requester(self, requester: ReadRequester) -> Self {
         Self { requester, ..self }
     }
 
+    /// Returns the origin of the read.
     #[must_use]
     pub fn requester(&self) -> ReadRequester {
         self.requester

@@ -17,9 +17,11 @@ const FILE_BYTES: usize = 28;
 /// The places at which the checks of the log and of its snapshot continue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubPosition {
+    /// The offset at which the check of the log continues.
     pub log_offset: Offset,
     /// The end offset of the snapshot to which `snapshot_position` refers.
     pub snapshot_end_offset: Offset,
+    /// The byte at which the check of the snapshot continues.
     pub snapshot_position: u64,
 }
 

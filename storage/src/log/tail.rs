@@ -58,6 +58,7 @@ impl NewBatch<'_> {
         }
     }
 
+    /// Returns the encoded batch.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         match self {
@@ -274,12 +275,14 @@ impl Tail {
         self.read_into(parts, from, bytes_max, below)
     }
 
+    /// Returns an empty vector, with the capacity of a recycled one if there is any.
     pub fn take_pooled_vector(&mut self) -> Vec<Bytes> {
         let parts = self.vector_pool.pop().unwrap_or_default();
         self.vector_pool_capacity -= parts.capacity();
         parts
     }
 
+    /// Keeps the capacity of `parts` for [`Self::take_pooled_vector`], unless the pool is full.
     pub fn recycle(&mut self, mut parts: Vec<Bytes>) {
         if (1..=VECTOR_POOL_CAPACITY_MAX - self.vector_pool_capacity).contains(&parts.capacity()) {
             parts.clear();

@@ -146,11 +146,13 @@ impl SnapshotRead {
         read
     }
 
+    /// Sets the origin of the read.
     #[must_use]
     pub fn with_requester(self, requester: ReadRequester) -> Self {
         Self { requester, ..self }
     }
 
+    /// Returns the origin of the read.
     #[must_use]
     pub fn requester(&self) -> ReadRequester {
         self.requester

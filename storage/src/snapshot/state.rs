@@ -21,6 +21,7 @@ type SerializeStateFn = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>
 
 /// A point-in-time view of a state machine, waiting to be serialized.
 pub struct PendingStateSave {
+    /// The description of the state that goes into the snapshot's header.
     pub metadata: StateImageMetadata,
     serialize_fn: Mutex<Option<SerializeStateFn>>,
     digest: OnceLock<StateDigest>,
@@ -33,6 +34,7 @@ impl fmt::Debug for PendingStateSave {
 }
 
 impl PendingStateSave {
+    /// Creates a save that calls `save` to serialize the state.
     pub fn new(metadata: StateImageMetadata, save: SerializeStateFn) -> Self {
         Self {
             metadata,

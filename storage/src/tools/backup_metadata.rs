@@ -13,6 +13,7 @@ use std::path::Path;
 /// The settings and the derived state with which a backup begins.
 #[derive(Clone, Debug)]
 pub struct BackupMetadata {
+    /// The id of the cluster from which the backup was taken.
     pub cluster_id: String,
     /// The voters and the cleanup policy.
     pub voters: LoggedVoters,
@@ -22,6 +23,7 @@ pub struct BackupMetadata {
     pub state_image: Option<StateImageMetadata>,
     /// The value of [`SnapshotHeader::access_control_flags`].
     pub access_control_flags: u8,
+    /// The lowest offset that a consumer can read.
     pub first_readable_offset: Offset,
 }
 

@@ -19,6 +19,7 @@ pub struct DurablePosition {
     pub epoch: i32,
     /// The epoch of the last flushed record.
     pub log_epoch: i32,
+    /// The offset after the last durable record.
     pub log_end: i64,
 }
 

@@ -107,7 +107,6 @@ fn escalate_stop(stop: &StopRequest, signal: i32) -> bool {
 /// A handle to the signal handling thread of a running node.
 pub struct NodeSignals {
     is_log_open: Arc<AtomicBool>,
-    pub(crate) stop: StopRequest,
 }
 
 impl NodeSignals {
@@ -117,7 +116,6 @@ impl NodeSignals {
         USES_DEFAULT_STOP_HANDLER.store(false, Ordering::SeqCst);
         let is_log_open = Arc::new(AtomicBool::new(false));
         let has_log = Arc::clone(&is_log_open);
-        let stop = controls.stop_request.clone();
         let run = move || {
             for signal in signals.forever() {
                 let is_reload = signal == SIGHUP && !STOPS_ON_HANGUP.swap(false, Ordering::SeqCst);
@@ -153,7 +151,7 @@ impl NodeSignals {
         };
         let thread = thread::Builder::new().name("signals".into());
         thread.spawn(run)?;
-        Ok(Self { is_log_open, stop })
+        Ok(Self { is_log_open })
     }
 
     /// Switches SIGTERM and SIGINT from an immediate exit to a graceful shutdown. Called once the

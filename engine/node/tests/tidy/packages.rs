@@ -22,6 +22,18 @@ fn every_crate_has_a_description_and_a_license() {
     }
 }
 
+/// Users must be able to tell which crates they can rely on.
+#[test]
+fn every_library_but_the_supported_ones_says_that_it_is_internal() {
+    let supported = ["quorate-client", "quorate-engine", "quorate-sim"];
+    for (dir, name) in PACKAGES {
+        if let Ok(text) = fs::read_to_string(root().join(dir).join("src/lib.rs")) {
+            let is_internal = text.contains("This crate is internal to Quorate");
+            assert_eq!(is_internal, !supported.contains(name), "{name}");
+        }
+    }
+}
+
 /// A published crate's path dependencies must also specify a version.
 #[test]
 fn internal_dependencies_specify_the_workspace_version() {

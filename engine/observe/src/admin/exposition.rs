@@ -13,8 +13,11 @@ pub struct Exposition {
 /// The type of a metric family.
 #[derive(Clone, Copy, Debug)]
 pub enum MetricType {
+    /// A value that only grows.
     Counter,
+    /// A value that can rise and fall.
     Gauge,
+    /// Counts of observations in buckets.
     Histogram,
 }
 
@@ -117,6 +120,7 @@ impl Exposition {
         self.write_sample(&format!("{name}_count"), labels, count);
     }
 
+    /// Returns the metrics in Prometheus's text format.
     pub fn into_text(self) -> String {
         self.text
     }

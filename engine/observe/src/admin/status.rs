@@ -61,9 +61,13 @@ impl<'a> From<&'a LostMajority> for LostMajorityJson<'a> {
 /// A problem as the status page and `quorum describe` show it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ProblemJson {
+    /// The name of the problem's kind.
     pub kind: String,
+    /// The node that the problem concerns.
     pub id: NodeId,
+    /// The address of that node.
     pub address: String,
+    /// A description for the operator.
     pub text: String,
 }
 

@@ -18,8 +18,11 @@ const MENTIONED_CPU_WAIT_US: u64 = 1_000;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LatencyReport {
+    /// The latency of recent commits, if any was measured.
     pub commit_latency: Option<CommitLatency>,
+    /// The status page of the leader, if it has one.
     pub leader_page: Option<StatusPage>,
+    /// The parts of the voters that are measured to be slow.
     #[serde(default)]
     pub slow_parts: Vec<SlowPart>,
 }
@@ -33,25 +36,32 @@ struct EncodedReport {
     exact_stage: Option<Stage>,
 }
 
+/// The latency of recent commits, and the stage that takes the most time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CommitLatency {
     /// The mean time from the arrival of a request to its commit.
     pub mean_us: u64,
+    /// The stage that takes the most time.
     pub slowest_stage: Stage,
+    /// The time of the slowest stage, in microseconds.
     pub stage_us: u64,
     /// The voter on which the slowest stage runs.
     pub voter_id: NodeId,
+    /// The figures of each voter.
     pub voters: Vec<VoterLatency>,
 }
 
+/// A stage in which a commit can spend its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Stage {
     /// The request waits on the leader before it is appended.
     Queue,
+    /// A voter's write and flush.
     Disk,
+    /// The round trip between the leader and a follower.
     Network,
     /// The leader waits for a voter, and cannot tell its disk from its network.
     Acknowledgement,
@@ -61,9 +71,11 @@ pub enum Stage {
     Unknown,
 }
 
+/// One voter's part in the latency of commits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VoterLatency {
+    /// The voter's node id.
     pub id: NodeId,
     /// The time from an append until the leader knows that this voter has flushed it.
     pub total_us: u64,
@@ -79,9 +91,11 @@ pub struct VoterLatency {
     pub unknown_us: u64,
 }
 
+/// The location of a node's status page.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StatusPage {
+    /// The address of the page.
     pub url: String,
     /// The node's host name, if the URL works only on that host.
     pub only_on_host: Option<String>,

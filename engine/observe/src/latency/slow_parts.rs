@@ -10,6 +10,7 @@ use std::fmt;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SlowPart {
+    /// The voter that has the slow part.
     pub node_id: NodeId,
     /// `cpu`, `disk`, `link`, or `unknown` for a voter that keeps failing as the leader.
     pub part: String,

@@ -41,15 +41,20 @@ pub(crate) const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
 /// The checksum of the first batch of an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochChecksum {
+    /// The epoch that the batch begins.
     pub epoch: Epoch,
+    /// The CRC in the batch's header.
     pub crc: u32,
 }
 
 /// The committed records of one epoch that a log has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommittedEpoch {
+    /// The epoch of the records.
     pub epoch: Epoch,
+    /// The offset of the first record.
     pub start_offset: Offset,
+    /// The offset after the last record.
     pub end_offset: Offset,
     /// The checksum of the epoch's first batch, if this process has seen that batch.
     pub crc: Option<u32>,

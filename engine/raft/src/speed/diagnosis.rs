@@ -19,7 +19,9 @@ const BEST_ROUND_TRIP_TTL_MS: u64 = 24 * 3_600_000;
 /// A part of a voter that is slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowPart {
+    /// The voter that has the slow part.
     pub node: NodeId,
+    /// The part that is slow.
     pub part: Part,
     /// The other end of a slow link, unless all links of `node` are slow.
     pub peer: Option<NodeId>,

@@ -6,6 +6,7 @@ use quorate_types::{Epoch, NodeId, Peer};
 /// A request that measures a round trip, and asks for the receiver's [`SpeedReport`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpeedProbe {
+    /// The voter that sends the probe.
     pub sender: NodeId,
     /// Whether the sender has seen a change, so that the receiver should measure often too.
     pub is_urgent: bool,
@@ -18,9 +19,11 @@ pub struct SpeedProbe {
 /// A probe that the driver must send.
 #[derive(Clone, Debug)]
 pub struct OutgoingProbe {
+    /// The voter to which the probe goes.
     pub to: Peer,
     /// The number to pass back with the outcome.
     pub number: u64,
+    /// The request to send.
     pub probe: SpeedProbe,
     /// Whether the previous probe has failed, so that its connection must not be used again.
     pub needs_new_connection: bool,
@@ -29,11 +32,13 @@ pub struct OutgoingProbe {
 /// The measurements of one voter over the last second or two.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpeedReport {
+    /// The voter that has measured.
     pub node: NodeId,
     /// The history id of the voter's log, which exposes a node of another quorum.
     pub history_id: u64,
     /// The start id of the voter's process. After a restart, the voter may be at another site.
     pub process_start_id: u64,
+    /// The speed of that voter's CPU and disk.
     pub speed: NodeSpeed,
     /// The round trips to the voters that respond to this one's probes.
     pub round_trips: Vec<(NodeId, RoundTrip)>,
@@ -57,6 +62,7 @@ pub struct NodeSpeed {
     pub flush_us: u64,
     /// The share of the time in which a write or an fsync was in progress, per mille.
     pub disk_busy_per_mille: u32,
+    /// The use of the CPU by the voter's process.
     pub cpu: CpuUsage,
 }
 
@@ -83,6 +89,7 @@ pub struct CpuUsage {
 /// What only the driver can measure.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HostLoad {
+    /// The use of the CPU by the node's process.
     pub cpu: CpuUsage,
     /// The bytes that the node has received since its start, from peers and clients.
     pub received_bytes: u64,
@@ -94,9 +101,11 @@ pub struct HostLoad {
 /// other follower times probes whose responses have that many bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BurstTest {
+    /// The number that distinguishes this test from earlier ones.
     pub number: u64,
     /// The voter that sends the bytes.
     pub candidate: NodeId,
+    /// The size of each response.
     pub bytes: u32,
 }
 
@@ -106,8 +115,11 @@ pub const BURST_BYTES_MAX: u32 = 4 << 20;
 /// A part of a voter that can be slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
+    /// The processor that runs the voter's event loops.
     Cpu,
+    /// The disk that has the voter's log.
     Disk,
+    /// The voter's network connection.
     Link,
     /// The voter keeps failing as the leader, and no measurement shows why.
     Unknown,

@@ -80,6 +80,7 @@ impl Raft {
         Some(self.speed.as_ref()?.meter.next_tick_at())
     }
 
+    /// Returns whether the deadline of the next speed measurement has passed.
     #[must_use]
     pub fn is_speed_measurement_due(&self, now: Instant) -> bool {
         self.speed_measurement_deadline()

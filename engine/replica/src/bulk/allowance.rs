@@ -19,6 +19,7 @@ impl Default for Allowance {
 }
 
 impl Allowance {
+    /// Creates an empty allowance that gains `bytes_per_round` in each round.
     #[must_use]
     pub fn new(bytes_per_round: usize) -> Self {
         Self {

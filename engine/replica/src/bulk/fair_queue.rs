@@ -26,32 +26,38 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T> FairQueue<T> {
+    /// Returns whether no entry is waiting.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
+    /// Adds an entry, which waits the longer the more `bytes` it has.
     pub fn push(&mut self, bytes: usize, entry: T) {
         self.arrivals += 1;
         let due = self.virtual_now + bytes as u64;
         self.entries.insert((due, self.arrivals), entry);
     }
 
+    /// Returns the entry that is served next.
     #[must_use]
     pub fn first(&self) -> Option<&T> {
         self.entries.values().next()
     }
 
+    /// Removes the entry that is served next.
     pub fn pop(&mut self) -> Option<T> {
         let ((due, _), entry) = self.entries.pop_first()?;
         self.virtual_now = due;
         Some(entry)
     }
 
+    /// Returns the entries in the order in which they are served.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         self.entries.values()
     }
 
+    /// Removes the entries for which `is_kept` returns false.
     pub fn retain(&mut self, mut is_kept: impl FnMut(&T) -> bool) {
         self.entries.retain(|_, entry| is_kept(entry));
     }

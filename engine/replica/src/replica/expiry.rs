@@ -28,8 +28,11 @@ const MEMORY_BYTES_MIN: u64 = 1 << 20;
 /// What this process has done as a leader, for monitoring.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ExpiryCounts {
+    /// The number of keys that were deleted because their TTL ended.
     pub expired_keys: u64,
+    /// The number of renewals that were confirmed.
     pub renewals: u64,
+    /// The number of renewals that were refused.
     pub refused_renewals: u64,
 }
 

@@ -119,16 +119,23 @@ impl fmt::Display for Fault {
 /// through [`HealthIndicators::faults`].
 #[derive(Clone, Copy, Debug)]
 pub struct HealthIndicators {
+    /// Whether this node leads.
     pub is_leader: bool,
+    /// Whether this node is in contact with a leader.
     pub has_leader_contact: bool,
+    /// Whether a majority of the voters is available.
     pub has_majority: bool,
     /// The time since the node was last caught up with a leader, if it ever was.
     pub replication_lag_ms: Option<u64>,
     /// The time for which pending writes have made no progress, if there are any.
     pub disk_stalled_ms: Option<u64>,
+    /// Whether this node's disk is full.
     pub is_disk_full: bool,
+    /// Whether full disks keep the voters from forming a majority.
     pub is_majority_disk_full: bool,
+    /// The progress of any repair of this node's log.
     pub repair_state: RepairState,
+    /// Whether this node fails to create snapshots.
     pub are_snapshots_failing: bool,
 }
 

@@ -32,8 +32,11 @@ pub(crate) struct KeyState {
 /// Key index statistics, for monitoring.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeyIndexStats {
+    /// The number of keys in the index.
     pub key_count: usize,
+    /// The limit on live keys, from the setting `conditions.keys.max`.
     pub keys_max: i64,
+    /// The memory that the index uses.
     pub memory_bytes: usize,
     /// The number of log offsets that are not indexed yet.
     pub lag: i64,
@@ -41,7 +44,9 @@ pub struct KeyIndexStats {
     pub build_percent: Option<u64>,
     /// Whether the node is a voter that is still building its index while the leader serves keys.
     pub is_behind_leader: bool,
+    /// The number of keys that have a TTL.
     pub expiring_key_count: usize,
+    /// The expiries and renewals that this process has handled.
     pub expiry_counts: ExpiryCounts,
 }
 

@@ -15,9 +15,13 @@ use std::sync::Arc;
 /// The status of a node's state machine, for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateMachineReport {
+    /// The name of the state machine.
     pub name: &'static str,
+    /// The version of the state machine in this process.
     pub version: u16,
+    /// The version that the quorum uses.
     pub active_version: u16,
+    /// The offset up to which the log has been applied.
     pub applied_offset: Offset,
     /// Whether the state machine has applied everything that was committed when the node started.
     pub has_caught_up: bool,
@@ -52,6 +56,7 @@ impl Replica {
         self.derived.replay.state().state_machine.as_ref()
     }
 
+    /// Returns the status of the state machine, if the node has one.
     #[must_use]
     pub fn state_machine_report(&self) -> Option<StateMachineReport> {
         self.state_machine.status_report
@@ -165,6 +170,7 @@ impl Replica {
         CommittedRead::Pending(id)
     }
 
+    /// Takes the result of a read of the log that the state machine has requested.
     pub fn next_completed_read(&mut self) -> Option<(ReadId, Result<Bytes, ErrorCode>)> {
         self.state_machine.completed_reads.pop()
     }

@@ -21,6 +21,7 @@ use quorate_raft::{Endpoint, Introduction, ReplicaKey, VoterSet};
 /// What a starting node knows about its addresses, from its directory and its configuration.
 #[derive(Clone, Copy, Debug)]
 pub struct StartingNode<'a> {
+    /// The node's id and the id of its directory.
     pub replica: ReplicaKey,
     /// The start id of any process of this directory.
     pub start_id: u64,
@@ -30,7 +31,9 @@ pub struct StartingNode<'a> {
     pub recorded_address: Option<&'a Endpoint>,
     /// The newest voter set in the log.
     pub logged_voters: Option<&'a VoterSet>,
+    /// The voters in the configuration.
     pub configured_voters: &'a VoterSet,
+    /// The bootstrap servers in the configuration.
     pub bootstrap_servers: &'a [Endpoint],
 }
 

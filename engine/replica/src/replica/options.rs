@@ -68,6 +68,7 @@ pub struct StoredLog {
     pub voters: Vec<LoggedSet>,
     /// The newest snapshot.
     pub snapshot: Option<WholeSnapshot>,
+    /// The files that spare the node a scan of the log.
     pub caches: StoredCaches,
 }
 

@@ -15,7 +15,9 @@ const DESCRIBE_TIMEOUT_MS: u64 = 1_400;
 pub struct Forward {
     /// The id that the driver must pass back with the response.
     pub id: u64,
+    /// The node to which the request goes.
     pub leader: Peer,
+    /// The client's request.
     pub request: ApiRequest,
 }
 

@@ -35,6 +35,7 @@ impl Default for CpuYielder {
 }
 
 impl CpuYielder {
+    /// Lets other threads run if this one has used up its time slice.
     pub fn yield_if_due(&mut self) {
         let began = Instant::now();
         if self.next_yield_at <= began {

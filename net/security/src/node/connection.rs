@@ -257,6 +257,7 @@ impl ConnectionSecurity {
         self.session.as_mut()?.pending_job.take()
     }
 
+    /// Counts a failed login on this connection's listener.
     pub fn on_login_failed(&self) {
         if let Some(known) = &self.session {
             known.listener_security.guard.on_login_failed();

@@ -81,6 +81,7 @@ pub(super) type QueuedFileChange = (Change, SyncSender<Result<(), SecurityError>
 /// A node's TLS, authentication and authorization state, shared by all event loops.
 pub struct Guard {
     pub(super) settings: NodeSettings,
+    /// A checksum of the authorizer's settings, which the nodes compare.
     pub authorizer_checksum: i64,
     /// Whether a previous run of this node recorded that users and ACL rules are stored in the log.
     pub was_migrated_at_startup: bool,
@@ -208,6 +209,7 @@ impl Guard {
         gates.collect()
     }
 
+    /// Returns the configuration that was loaded last.
     pub fn loaded_config(&self) -> Arc<LoadedSecurityConfig> {
         self.loaded_config.load_full()
     }
@@ -351,6 +353,7 @@ impl Guard {
         self.update_lockout_status(&mut seen);
     }
 
+    /// Remembers as which principal, and from which host, a node has connected.
     pub fn record_peer_identity(&self, node: NodeId, principal: &Principal, host: IpAddr) {
         self.peer_and_file_status()
             .peer_identities
@@ -492,6 +495,7 @@ impl Guard {
 /// A handle to the security configuration of one listener.
 #[derive(Clone)]
 pub struct Gate {
+    /// The security state of the whole node.
     pub guard: Arc<Guard>,
     pub(super) listener_index: usize,
 }

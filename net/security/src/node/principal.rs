@@ -8,6 +8,7 @@ pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 /// A client's identity, in the form `User:NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Principal {
+    /// The name, without the prefix `User:`.
     pub name: String,
     /// The name that release 0.2.0 gave to the same certificate, if it differs. Rules may use both.
     pub legacy_name: Option<String>,

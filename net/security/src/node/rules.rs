@@ -316,6 +316,7 @@ impl Rules {
             .any(|user| principal.matches_name(user))
     }
 
+    /// Returns what `principal` may do when it connects from `host`.
     pub fn principal_permissions(&self, principal: &Principal, host: IpAddr) -> Rights {
         if self.is_super_user(principal) {
             return Rights::ALL;

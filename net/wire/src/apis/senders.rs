@@ -17,6 +17,7 @@ impl ApiRequest {
         }
     }
 
+    /// Returns the field in which a forwarding node names the client, if the request has one.
     pub fn original_sender_mut(&mut self) -> Option<&mut Vec<RequestSender>> {
         match self {
             Self::AddRaftVoter(request) => Some(&mut request.sender),

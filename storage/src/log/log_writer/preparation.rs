@@ -17,9 +17,11 @@ const URGENT_PREALLOCATION_DIVISOR: u64 = 16;
 /// of zero-filling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZeroFillPolicy {
+    /// Fill the next segment with zeros.
     Write,
     /// Zero-fill no faster than the active segment fills.
     Yield,
+    /// Do not fill the next segment.
     Skip,
 }
 

@@ -112,12 +112,14 @@ pub struct BackupAccessSummary {
     pub had_acls_or_authorizer: bool,
     /// The user names, sorted.
     pub user_names: Vec<String>,
+    /// The number of ACL rules.
     pub rule_count: usize,
     /// The result of [`backup_access_control_flags`], or 0 for any other snapshot.
     pub access_control_flags: u8,
 }
 
 impl BackupAccessSummary {
+    /// Summarizes the tables. Those of an incomplete import count as absent.
     #[must_use]
     pub fn from_tables(tables: Option<&AccessTables>) -> Self {
         let Some(tables) = tables
