@@ -87,8 +87,6 @@ pub use segment::BLOCK_BYTES;
 pub use snapshot::download::{Download, DownloadError};
 pub use snapshot::info::{SnapshotInfo, open_snapshot};
 pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
-#[cfg(feature = "mutants")]
-pub use snapshot::mutant::SnapshotMutant;
 pub use snapshot::read::SnapshotRead;
 pub use snapshot::room::reserve_snapshot_space;
 pub use snapshot::superseded::{BatchVisitor, SupersededRecords};

@@ -39,7 +39,6 @@ pub(crate) mod info;
 mod key_map;
 mod latest;
 pub(crate) mod make;
-pub(crate) mod mutant;
 pub(crate) mod read;
 pub(crate) mod room;
 mod scan;

@@ -140,8 +140,7 @@ pub use membership::discovery::is_probe_peer_id;
 pub use membership::voters::{Reassignment, VotersRecord};
 pub use membership::{VoterChange, VoterChangeError};
 pub use message::*;
-#[cfg(feature = "mutants")]
-pub use mutant::{Guard, Mutant};
+pub use mutant::{Mutant, PlantedBug};
 pub use output::*;
 pub use quorate_types::*;
 pub use raft::Raft;

@@ -122,11 +122,11 @@ impl Raft {
     ) -> Result<Offset, VoterChangeError> {
         let record = self.voters_record_for_change()?;
         let is_update = matches!(change, VoterChange::Update(_));
-        let may_mix = self.is_mutant(Mutant::ChangeDuringReassignment);
+        let may_mix = self.has_planted_bug(Mutant::ChangeDuringReassignment);
         if record.reassignment.is_some() && !is_update && !may_mix {
             return Err(VoterChangeError::Reassigning);
         }
-        let drops_target = self.is_mutant(Mutant::UpdateDropsTarget);
+        let drops_target = self.has_planted_bug(Mutant::UpdateDropsTarget);
         let reassignment = record.reassignment.clone().filter(|_| !drops_target);
         let current = &record.voters;
         let next = match change {
@@ -174,7 +174,7 @@ impl Raft {
                 out,
             )?;
         }
-        if !next.contains(self.config.local) && !self.is_mutant(Mutant::LeaderRemovesItself) {
+        if !next.contains(self.config.local) && !self.has_planted_bug(Mutant::LeaderRemovesItself) {
             return Err(self.transfer_leadership_for_removal(now, &next, out));
         }
         let offset = self.append_voters(now, next, reassignment, &[], out);
@@ -254,7 +254,7 @@ impl Raft {
                 }
                 needs.mandatory_replicas = target.to_vec();
             }
-            _ if live <= target.len() / 2 && !self.is_mutant(Mutant::MajorityNotChecked) => {
+            _ if live <= target.len() / 2 && !self.has_planted_bug(Mutant::MajorityNotChecked) => {
                 return Err(VoterChangeError::NoMajority);
             }
             _ => {}
@@ -492,8 +492,8 @@ impl Raft {
             return Err(VoterChangeError::HandingOver);
         }
         let newest = self.voters.latest_record().map(|record| record.offset);
-        let newest = newest.filter(|_| !self.is_mutant(Mutant::TwoChangesAtOnce));
-        let is_early = self.is_mutant(Mutant::VotersChangedTooEarly);
+        let newest = newest.filter(|_| !self.has_planted_bug(Mutant::TwoChangesAtOnce));
+        let is_early = self.has_planted_bug(Mutant::VotersChangedTooEarly);
         match leader
             .high_watermark
             .or(self.committed_offset.filter(|_| is_early))
@@ -535,7 +535,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        if self.is_mutant(Mutant::LaggardAdded) {
+        if self.has_planted_bug(Mutant::LaggardAdded) {
             return true;
         }
         let is_recent = |progress: &Progress| {
@@ -552,7 +552,7 @@ impl Raft {
         let live = live
             .filter(|voter| self.is_replica_live(now, voter.key))
             .count();
-        live >= voters.majority() || self.is_mutant(Mutant::MajorityNotChecked)
+        live >= voters.majority() || self.has_planted_bug(Mutant::MajorityNotChecked)
     }
 
     /// Returns whether `key` is this leader or a replica that is fetching from it.
@@ -616,7 +616,7 @@ impl Raft {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let is_live = |key: &ReplicaKey| {
             let known = leader.replica_progress(*key);
-            let stays = staying.contains(*key) || self.is_mutant(Mutant::LeavingVoterLeads);
+            let stays = staying.contains(*key) || self.has_planted_bug(Mutant::LeavingVoterLeads);
             let known = known.filter(|known| !known.is_ineligible_to_lead());
             stays && known.is_some_and(|known| known.has_fetched_within(now, fetch_timeout_ms))
         };
@@ -666,7 +666,7 @@ impl Raft {
         out: &mut Outputs,
     ) -> Offset {
         assert!(
-            voters.contains(self.config.local) || self.is_mutant(Mutant::LeaderRemovesItself),
+            voters.contains(self.config.local) || self.has_planted_bug(Mutant::LeaderRemovesItself),
             "a leader outside its own voters {voters:?}"
         );
         let epoch = self.epoch();
@@ -707,7 +707,7 @@ impl Raft {
         let others = self.voters().voters().iter().map(|voter| voter.key);
         let others: Vec<ReplicaKey> = others.filter(|key| key.id != local).collect();
         let check_quorum_at = now.plus_ms(self.check_quorum_timeout_ms());
-        let serves_uncommitted = self.is_mutant(Mutant::RemovalToldEarly);
+        let serves_uncommitted = self.has_planted_bug(Mutant::RemovalToldEarly);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -789,7 +789,7 @@ impl Raft {
         };
         let is_reassigning = |record: &VotersRecord| {
             let is_forgotten =
-                self.is_mutant(Mutant::TargetForgotten) && record.offset < leader_since;
+                self.has_planted_bug(Mutant::TargetForgotten) && record.offset < leader_since;
             record.reassignment.is_some() && !is_forgotten
         };
         if !self.voters_record().is_some_and(is_reassigning)
@@ -840,7 +840,7 @@ impl Raft {
         let keys = self.voters().voters().iter().map(|voter| voter.key);
         let mut removed = keys.clone().filter(|key| !contains_voter(next, *key));
         if !removed.any(|key| self.is_voter_presumed_dead(now, key))
-            && !self.is_mutant(Mutant::DeadRemovedLast)
+            && !self.has_planted_bug(Mutant::DeadRemovedLast)
         {
             let leaving =
                 keys.filter(|key| contains_voter(next, *key) && self.is_voter_being_removed(*key));
@@ -885,7 +885,7 @@ impl Raft {
         let first = leaving
             .iter()
             .find(|key| self.is_voter_presumed_dead(now, **key));
-        if let Some(silent) = first.filter(|_| !self.is_mutant(Mutant::DeadRemovedLast)) {
+        if let Some(silent) = first.filter(|_| !self.has_planted_bug(Mutant::DeadRemovedLast)) {
             return ReassignmentStep::Write(without_voter(voters, *silent));
         }
         if !joining.is_empty() && joining.len() >= leaving.len() {

@@ -19,7 +19,7 @@ use crate::membership::discovery::Discovery;
 use crate::membership::formats::LogFormatVersions;
 use crate::membership::voters::VoterSetHistory;
 use crate::message::{LeaderInfo, Request};
-use crate::mutant::{InjectedBug, Mutant};
+use crate::mutant::{Mutant, PlantedBug};
 use crate::output::{ElectionSeq, Generation, Outputs, RequestId, RequestToken, Role};
 use crate::replication::arrival::TransferRateMeter;
 use crate::replication::fetch_size::FetchSizeLimit;
@@ -170,9 +170,13 @@ pub struct Raft {
     pub(crate) responding_predecessor: Option<ReplicaKey>,
     /// The time at which this process first fetched from a leader.
     pub(crate) first_fetched_at: Option<Instant>,
-    /// The bug injected by the simulator. Empty in production builds.
-    #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
-    pub(crate) injected_bug: InjectedBug,
+    /// The bug that a test has planted. It has no size in production builds.
+    pub(crate) planted_bug: PlantedBug,
+    /// The flushed offset before the last truncation, for [`Mutant::StaleFlushed`].
+    #[cfg(feature = "mutants")]
+    pub(crate) flushed_before_truncation: Offset,
+    #[cfg(feature = "mutants")]
+    pub(crate) emulated_log_version: Option<u8>,
 }
 
 impl Raft {
@@ -447,7 +451,7 @@ impl Raft {
     /// Returns whether this replica is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
-        if self.is_mutant(Mutant::VotersCountLate) {
+        if self.has_planted_bug(Mutant::VotersCountLate) {
             self.voters().contains(self.config.local)
         } else {
             self.voters.is_local_voter()
@@ -463,7 +467,7 @@ impl Raft {
     /// Returns the current voter set: the newest one in the log, or else the configured one.
     #[must_use]
     pub fn voters(&self) -> &VoterSet {
-        if self.is_mutant(Mutant::VotersCountLate) {
+        if self.has_planted_bug(Mutant::VotersCountLate) {
             return self.voters.committed_voters(self.committed_offset);
         }
         self.voters.current()

@@ -310,7 +310,7 @@ impl Raft {
 
     /// Returns how long a leader waits without contact from a majority before it resigns.
     pub(crate) fn check_quorum_timeout_ms(&self) -> u64 {
-        if self.is_mutant(Mutant::NoCheckQuorum) {
+        if self.has_planted_bug(Mutant::NoCheckQuorum) {
             return u64::from(u32::MAX);
         }
         self.config.progress_timeout_ms

@@ -13,7 +13,7 @@ use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
 use crate::membership::formats::LogFormatVersions;
 use crate::membership::voters::{VoterSetHistory, VotersRecord};
-use crate::mutant::InjectedBug;
+use crate::mutant::PlantedBug;
 use crate::output::Outputs;
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::replication::arrival::TransferRateMeter;
@@ -216,7 +216,11 @@ impl Raft {
             responding_predecessor: None,
             first_fetched_at: None,
             promotes_emptied_voters: false,
-            injected_bug: InjectedBug::default(),
+            planted_bug: PlantedBug::default(),
+            #[cfg(feature = "mutants")]
+            flushed_before_truncation: Offset(0),
+            #[cfg(feature = "mutants")]
+            emulated_log_version: None,
         };
         raft.state = raft.initial_role_state(now);
         raft

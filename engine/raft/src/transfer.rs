@@ -530,7 +530,7 @@ impl Raft {
             .active_transfer()
             .map(|transfer| transfer.successor);
         let mut voters: Vec<&Progress> = leader.voters.values().collect();
-        let may_leave = self.is_mutant(Mutant::LeavingVoterLeads);
+        let may_leave = self.has_planted_bug(Mutant::LeavingVoterLeads);
         voters.retain(|voter| may_leave || !self.is_voter_being_removed(voter.key));
         voters.sort_by_key(|progress| {
             let id = progress.key.id;

@@ -23,7 +23,6 @@ mod appending;
 mod catch_up;
 mod catch_up_pace;
 mod cleanup;
-mod cleanup_mutant;
 mod clock_check;
 mod commit_ages;
 mod committed;
@@ -69,8 +68,6 @@ use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use catch_up::CatchUpThrottle;
 use cleanup::Cleaner;
-#[cfg(feature = "mutants")]
-pub use cleanup_mutant::InjectedCleanupBug;
 pub use committed::CommittedRead;
 pub(crate) use conditions::AppendError;
 use derived::{LogDerivedState, REPLAY_BYTES_PER_ITERATION};

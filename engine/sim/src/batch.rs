@@ -1,8 +1,6 @@
 //! Runs a range of seeds in parallel and reports progress.
 
-use quorate_sim::{
-    ExtraStats, Outcome, S, Scenario, Stats, WriteGroupHoldMode, run_with_group_hold_mode,
-};
+use quorate_sim::internal::{Outcome, S, Scenario, Stats, run};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
@@ -31,11 +29,10 @@ impl SeedBatch {
         &self,
         made: impl Fn(u64) -> Scenario + Sync,
         mut report: impl FnMut(String),
-    ) -> (Stats, ExtraStats, Vec<Outcome>) {
+    ) -> (Stats, Vec<Outcome>) {
         let next = AtomicU64::new(0);
         let (outcomes, received) = mpsc::channel();
         let mut totals = Stats::default();
-        let mut all_extras = ExtraStats::default();
         let mut failures = Vec::new();
         let began = Instant::now();
         let mut reported_at = Instant::now();
@@ -45,8 +42,7 @@ impl SeedBatch {
                 scope.spawn(|| self.run_worker(&next, &made, outcomes));
             }
             drop(outcomes);
-            for (outcome, extras) in received {
-                all_extras += extras;
+            for outcome in received {
                 totals += outcome.stats;
                 if let Some(violation) = &outcome.violation {
                     report(format!("seed {} failed: {violation}", outcome.seed));
@@ -63,25 +59,21 @@ impl SeedBatch {
         });
         report(self.format_progress_line(&totals, failures.len(), began.elapsed()));
         failures.sort_by_key(|outcome| outcome.seed);
-        (totals, all_extras, failures)
+        (totals, failures)
     }
 
     fn run_worker(
         &self,
         next: &AtomicU64,
         made: &impl Fn(u64) -> Scenario,
-        outcomes: mpsc::Sender<(Outcome, ExtraStats)>,
+        outcomes: mpsc::Sender<Outcome>,
     ) {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
             if index >= self.seed_count {
                 return;
             }
-            let outcome = run_with_group_hold_mode(
-                made(self.first_seed + index),
-                WriteGroupHoldMode::On,
-                false,
-            );
+            let outcome = run(made(self.first_seed + index), false);
             if outcomes.send(outcome).is_err() {
                 return;
             }

@@ -31,7 +31,7 @@ mod site_network;
 mod stale_names;
 
 use crate::checkers::Violation;
-use crate::mutant::Mutant;
+use crate::mutant::needs_bootstrap_scenario;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
 use crate::stats::Stats;
@@ -68,29 +68,15 @@ fn three_voter_scenario(scenario: &Scenario, rng: &mut Rng) -> Scenario {
         lone_voter: None,
         is_embedded: true,
         first_command: rng.pick(&[FirstCommand::FixedVoters, FirstCommand::Start]),
-        mutant: scenario.mutant.filter(|one| one.needs_bootstrap_scenario()),
+        mutant: scenario.mutant.filter(|one| needs_bootstrap_scenario(*one)),
         ..scenario.clone()
-    }
-}
-
-impl Mutant {
-    /// Returns whether only the bootstrap scenarios can detect this mutant.
-    pub(crate) fn needs_bootstrap_scenario(self) -> bool {
-        matches!(
-            self,
-            Self::NameIgnored
-                | Self::JoinerVotes
-                | Self::GapIgnoresClock
-                | Self::GapOfLastLeader
-                | Self::GapNotStored
-                | Self::GapOfAnyClock
-        )
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mutant::{MUTANTS, Mutant};
 
     fn violation(seed: u64, mutant: Option<Mutant>) -> Option<Violation> {
         let scenario = Scenario {
@@ -132,9 +118,9 @@ mod tests {
             }
             _ => false,
         };
-        for mutant in Mutant::ALL
+        for mutant in MUTANTS
             .into_iter()
-            .filter(|one| one.needs_bootstrap_scenario())
+            .filter(|one| needs_bootstrap_scenario(*one))
         {
             let is_found =
                 |seed| violation(seed, Some(mutant)).is_some_and(|one| is_expected(mutant, one));

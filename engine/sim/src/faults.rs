@@ -9,8 +9,8 @@
 //! period without transient faults, in which the remaining majority must commit.
 //!
 //! The hold of a write group is too short for random faults to meet it often, so some holds repeat
-//! a planned fault of the leader. The bootstrap scenarios and all mutants except `HoldNeverEnds`
-//! run without the hold.
+//! a planned fault of the leader. The bootstrap scenarios and most planted bugs run without
+//! the hold.
 
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;
@@ -70,7 +70,7 @@ impl World {
         let meets_hold = leader.is_some_and(|leader| self.is_holding_write_group(leader));
         if self.inject_fault(planned.fault, any, leader.unwrap_or(any), rng) {
             self.stats.faults += 1;
-            self.extra_stats.faults_during_hold += u64::from(meets_hold);
+            self.stats.faults_during_hold += u64::from(meets_hold);
         } else if self.now < planned.at + 2 * POSTPONABLE_FAULT_INTERVAL {
             let text = format_args!("fault {} has to wait", planned.number);
             self.trace.print_line(self.now, EventSource::World, text);

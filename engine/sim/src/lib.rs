@@ -2,7 +2,7 @@
 //!
 //! The simulator runs the unmodified replica and storage code of several nodes in one thread, on a
 //! simulated network with simulated clocks and disks. It injects crashes, partitions, disk losses
-//! and many other faults, while independent [`checkers`] verify safety and liveness from the
+//! and many other faults, while independent checkers verify safety and liveness from the
 //! outside.
 //!
 //! ```text
@@ -12,18 +12,26 @@
 //! ```
 //!
 //! One seed determines every random choice. The simulation opens no files or sockets and reads no
-//! real clock, so a seed reproduces the same run on every machine. A failing run can be minimized
-//! with [`shrink()`], and each [`Mutant`] injects a known bug to show that the checkers detect it.
+//! real clock, so a seed reproduces the same run on every machine.
 //!
-//! Applications use [`simulate`] to test their own state machine. The other items exist for
-//! Quorate's own tests.
+//! Applications use [`simulate`] to test their own state machine. It is the only supported item.
+//!
+//! # Cargo features
+//!
+//! - `program` (default) builds the `quorate-sim` binary. A test of a state machine does not need
+//!   it.
+//! - `internal`, which `program` enables, exports the module `internal` for that binary and for
+//!   this crate's tests. It is not supported, and may change in any release.
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    not(feature = "internal"),
+    allow(dead_code, unreachable_pub, unused_imports)
+)]
 
 mod bootstrap;
-pub mod checkers;
+mod checkers;
 mod clients;
 mod faults;
-mod holds;
 mod machines;
 mod mutant;
 mod rng;
@@ -35,20 +43,22 @@ mod subject;
 mod trace;
 mod world;
 
-#[doc(hidden)]
-pub use bootstrap::sequences;
-pub use clients::workload::{Batches, Produced};
-pub use faults::plan::{Fault, Planned, plan_of};
-#[doc(hidden)]
-pub use holds::{ExtraStats, RunMode, WriteGroupHoldMode};
-pub use mutant::Mutant;
-pub use rng::Rng;
-pub use run::{Outcome, run, simulate};
-#[doc(hidden)]
-pub use run::{run_with_group_hold_mode, run_with_lasting_defects};
-pub use scenario::{
-    COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,
-};
-pub use shrink::shrink;
-pub use stats::Stats;
-pub use world::queue::{MS, Nanos, S, US};
+pub use run::simulate;
+
+/// The items that the `quorate-sim` binary and this crate's tests use. They are not supported.
+#[cfg(feature = "internal")]
+pub mod internal {
+    pub use crate::bootstrap::sequences;
+    pub use crate::checkers::*;
+    pub use crate::clients::workload::{Batches, Produced};
+    pub use crate::faults::plan::{Fault, Planned, plan_of};
+    pub use crate::mutant::{MUTANTS, Mutant};
+    pub use crate::rng::Rng;
+    pub use crate::run::{Outcome, run, run_with_lasting_defects};
+    pub use crate::scenario::{
+        COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,
+    };
+    pub use crate::shrink::shrink;
+    pub use crate::stats::Stats;
+    pub use crate::world::queue::{MS, Nanos, S};
+}

@@ -14,11 +14,7 @@ mod sequence_command;
 
 use batch::SeedBatch;
 use clap::Parser;
-use quorate_sim::checkers::Violation;
-use quorate_sim::{
-    Cut, FULL_LOAD, Outcome, RunMode, S, Scenario, WriteGroupHoldMode, run_with_group_hold_mode,
-    shrink,
-};
+use quorate_sim::internal::{Cut, FULL_LOAD, Outcome, S, Scenario, Violation, run, shrink};
 use std::num::NonZero;
 use std::process::ExitCode;
 use std::thread::available_parallelism;
@@ -138,16 +134,14 @@ fn main() -> ExitCode {
         keep_going: args.keep_going,
     };
     let mut mutant = None;
-    let mut mode = RunMode::from(WriteGroupHoldMode::On);
     if let Some(part) = &args.mutants {
         let part = part.as_deref().unwrap_or_default();
         let named = mutants::find_mutants_by_name(part);
-        let Some(bug) = named.first() else {
+        let Some(&first) = named.first() else {
             eprintln!("error: --mutants: no bug has {part:?} in its name");
             return ExitCode::FAILURE;
         };
-        mutant = bug.mutant;
-        mode = bug.mode;
+        mutant = Some(first);
         if args.seed.is_none() {
             return mutants::run_and_report_mutants(&batch, &named);
         }
@@ -170,7 +164,7 @@ fn main() -> ExitCode {
         }
     };
     match args.seed {
-        Some(seed) => run_one_seed(made(seed).cut_to(&cut), mode, args.trace),
+        Some(seed) => run_one_seed(made(seed).cut_to(&cut), args.trace),
         None => run_seed_batch(&batch, &cut, made),
     }
 }
@@ -192,11 +186,11 @@ fn run_with_real_processes(arguments: &real::Arguments) -> ExitCode {
     }
 }
 
-fn run_one_seed(scenario: Scenario, mode: RunMode, tell: bool) -> ExitCode {
+fn run_one_seed(scenario: Scenario, tell: bool) -> ExitCode {
     let seed = scenario.seed;
-    let (outcome, extras) = run_with_group_hold_mode(scenario, mode, tell);
+    let outcome = run(scenario, tell);
     let Some(violation) = &outcome.violation else {
-        println!("no failure in {}, {extras}", outcome.stats);
+        println!("no failure in {}", outcome.stats);
         return ExitCode::SUCCESS;
     };
     println!("seed {seed} failed: {violation}");
@@ -205,9 +199,9 @@ fn run_one_seed(scenario: Scenario, mode: RunMode, tell: bool) -> ExitCode {
 
 fn run_seed_batch(batch: &SeedBatch, cut: &Cut, made: impl Fn(u64) -> Scenario + Sync) -> ExitCode {
     let cut_down = |seed| made(seed).cut_to(cut);
-    let (totals, extras, failures) = batch.run(cut_down, |line| println!("{line}"));
+    let (totals, failures) = batch.run(cut_down, |line| println!("{line}"));
     if failures.is_empty() {
-        println!("no failure in {totals}, {extras}");
+        println!("no failure in {totals}");
     }
     for outcome in &failures {
         print_failure_report(outcome, cut, &made(outcome.seed));

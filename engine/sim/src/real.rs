@@ -18,8 +18,7 @@ mod watch;
 use clients::{Clients, NodeIdAndPort};
 use operator::FaultInjector;
 use quorate_raft::{Epoch, Offset};
-use quorate_sim::checkers::Violation;
-use quorate_sim::{Batches, Fault, MS, Nanos, Planned, Rng, plan_of};
+use quorate_sim::internal::{Batches, Fault, MS, Nanos, Planned, Rng, Violation, plan_of};
 use quorate_testbed::{Layout, Network, Voters};
 use rustix::process::Signal;
 use std::error::Error;
@@ -202,7 +201,7 @@ impl Harness {
         let end = logs
             .values()
             .next()
-            .map_or(Offset(0), quorate_sim::checkers::LogCopy::end);
+            .map_or(Offset(0), quorate_sim::internal::LogCopy::end);
         self.print_event(&format!("all logs are the same up to offset {end}"));
         Ok(())
     }

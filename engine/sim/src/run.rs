@@ -4,8 +4,8 @@ use crate::checkers::Violation;
 use crate::clients::program::SimulatedApplication;
 use crate::clients::two_versions::MixedVersionStateMachine;
 use crate::faults::settling::settling_scenario;
-use crate::holds::{ExtraStats, RunMode, WriteGroupHoldMode};
 use crate::machines::{LatestOffsetStateMachine, random_proposal};
+use crate::mutant::Mutant;
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 use crate::subject::{StateMachineHarness, StateMachineUnderTest};
@@ -31,34 +31,16 @@ pub struct Outcome {
     pub trace_hash: u64,
 }
 
-/// Runs a scenario with Kafka clients. If that passes and the scenario has faults but no mutant,
-/// runs it again with a state machine. Every fourth seed then checks that leadership settles under
-/// lasting defects. If `tell` is set, prints the trace of all runs.
+/// Runs a scenario with Kafka clients. If that passes, a full run with faults is repeated with a
+/// state machine. Every fourth seed then checks that leadership settles under lasting defects. If
+/// `tell` is set, prints the trace of all runs.
 ///
 /// A panic in the code under test is reported as a violation.
 #[must_use]
 pub fn run(scenario: Scenario, tell: bool) -> Outcome {
-    // The seeds that detect the mutants were chosen without the hold.
-    let holding = if scenario.mutant.is_some() {
-        WriteGroupHoldMode::Off
-    } else {
-        WriteGroupHoldMode::On
-    };
-    run_with_group_hold_mode(scenario, holding, tell).0
-}
-
-/// Works like [`run`] in the given mode, and also returns the other counters.
-#[doc(hidden)]
-#[must_use]
-pub fn run_with_group_hold_mode(
-    scenario: Scenario,
-    mode: impl Into<RunMode>,
-    tell: bool,
-) -> (Outcome, ExtraStats) {
-    let mode = mode.into();
-    let (mut outcome, mut extras) = run_once(scenario.clone(), mode, None, tell);
-    if outcome.violation.is_some() || scenario.mutant.is_some() || scenario.faults.is_empty() {
-        return (outcome, extras);
+    let mut outcome = run_once(scenario.clone(), None, tell);
+    if outcome.violation.is_some() || !scenario.is_full_run() || scenario.faults.is_empty() {
+        return outcome;
     }
     let subject: Box<dyn StateMachineUnderTest> = match scenario.seed % 3 {
         0 => Box::new(StateMachineHarness::new(
@@ -69,26 +51,32 @@ pub fn run_with_group_hold_mode(
     };
     // A scenario that was cut short serves to find or to shrink another violation.
     let checks_settling = scenario.seed.is_multiple_of(4) && scenario.ends_at > 0;
-    let (second, more_extras) = run_with_state_machine(scenario, mode, subject, tell);
+    let mutant = scenario.mutant;
+    let second = run_with_state_machine(scenario, subject, tell);
     outcome.stats += Stats {
         seeds: 0,
         ..second.stats
     };
     outcome.violation = second.violation;
     outcome.trace_hash ^= second.trace_hash;
-    extras += more_extras;
+
     if checks_settling && outcome.violation.is_none() {
-        outcome.violation = run_with_lasting_defects(outcome.seed, mode, tell).violation;
+        outcome.violation = run_with_lasting_defects(outcome.seed, mutant, tell).violation;
     }
-    (outcome, extras)
+    outcome
 }
 
 /// Runs a quorum whose links or processes stay slow, and checks that its leadership settles.
-#[doc(hidden)]
 #[must_use]
-pub fn run_with_lasting_defects(seed: u64, mode: RunMode, tell: bool) -> Outcome {
-    let world = World::new(settling_scenario(seed), mode, None, tell);
-    run_world(world, World::run_with_lasting_defects).0
+pub fn run_with_lasting_defects(seed: u64, mutant: Option<Mutant>, tell: bool) -> Outcome {
+    let scenario = Scenario {
+        mutant,
+        ..settling_scenario(seed)
+    };
+    run_world(
+        World::new(scenario, None, tell),
+        World::run_with_lasting_defects,
+    )
 }
 
 /// Tests a state machine on one simulated quorum per seed.
@@ -113,12 +101,7 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     let (new, command) = (Rc::new(new), Rc::new(command));
     for seed in seeds {
         let subject = Box::new(StateMachineHarness::new(new.clone(), command.clone()));
-        let (outcome, _) = run_with_state_machine(
-            Scenario::of(seed),
-            WriteGroupHoldMode::On.into(),
-            subject,
-            false,
-        );
+        let outcome = run_with_state_machine(Scenario::of(seed), subject, false);
         if let Some(violation) = outcome.violation {
             panic!(
                 "seed {seed} failed: {violation}. The seeds {seed}..{} repeat it",
@@ -130,10 +113,10 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
 
 fn run_with_state_machine(
     scenario: Scenario,
-    mode: RunMode,
+
     subject: Box<dyn StateMachineUnderTest>,
     tell: bool,
-) -> (Outcome, ExtraStats) {
+) -> Outcome {
     // An embedded leader moves the voter set into the log automatically, which a voter that lists
     // only itself could not follow.
     run_once(
@@ -142,25 +125,16 @@ fn run_with_state_machine(
             is_embedded: true,
             ..scenario
         },
-        mode,
         Some(SimulatedApplication::new(subject)),
         tell,
     )
 }
 
-fn run_once(
-    scenario: Scenario,
-    mode: RunMode,
-    program: Option<SimulatedApplication>,
-    tell: bool,
-) -> (Outcome, ExtraStats) {
-    run_world(World::new(scenario, mode, program, tell), World::run)
+fn run_once(scenario: Scenario, program: Option<SimulatedApplication>, tell: bool) -> Outcome {
+    run_world(World::new(scenario, program, tell), World::run)
 }
 
-fn run_world(
-    mut world: World,
-    run: fn(&mut World) -> Result<(), Violation>,
-) -> (Outcome, ExtraStats) {
+fn run_world(mut world: World, run: fn(&mut World) -> Result<(), Violation>) -> Outcome {
     let seed = world.scenario.seed;
     let result = catch_unwind(AssertUnwindSafe(|| run(&mut world)));
     let violation = match result {
@@ -172,18 +146,16 @@ fn run_world(
             .trace
             .print_line(world.now, EventSource::World, format_args!("{violation}"));
     }
-    let outcome = Outcome {
+    let expiries = &world.checkers.expiries;
+    Outcome {
         seed,
         violation,
-        stats: world.stats,
+        stats: Stats {
+            expired_keys: expiries.expired_count,
+            takeovers: expiries.takeover_count,
+            headers_before_switch: expiries.earlier_header_count,
+            ..world.stats
+        },
         trace_hash: world.trace.hash(),
-    };
-    let expiries = &world.checkers.expiries;
-    let extra_stats = ExtraStats {
-        expired_keys: expiries.expired_count,
-        takeovers: expiries.takeover_count,
-        headers_before_switch: expiries.earlier_header_count,
-        ..world.extra_stats
-    };
-    (outcome, extra_stats)
+    }
 }

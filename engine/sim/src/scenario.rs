@@ -98,7 +98,9 @@ pub struct Scenario {
     /// The time at which a static voter set moves into the log and starts to change, or `None` for
     /// no changes.
     pub voters_change_at: Option<Nanos>,
-    /// The deliberate bug to inject, if any.
+    /// Whether leaders hold write groups to wait for more appends, as on a real node.
+    pub holds_write_groups: bool,
+    /// The bug that is planted in all nodes, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -213,6 +215,7 @@ impl Scenario {
                 FirstCommand::Standalone,
                 [FirstCommand::InitialControllers, FirstCommand::Start][(seed % 2) as usize],
             ]),
+            holds_write_groups: true,
             mutant: None,
         }
     }
@@ -284,8 +287,7 @@ impl Scenario {
     /// Returns whether the voter set must stay static for the whole run. Some mutants need this, as
     /// does a voter that lists only itself and so cannot learn of changes.
     fn needs_fixed_voters(&self) -> bool {
-        self.misconfigured_sole_voter().is_some()
-            || self.mutant.is_some_and(Mutant::needs_fixed_voters)
+        self.misconfigured_sole_voter().is_some() || self.mutant_needs_fixed_voters()
     }
 
     pub(crate) fn effective_format_mode(&self) -> FirstCommand {
@@ -329,7 +331,7 @@ impl Scenario {
     /// Returns whether process identities are disabled, so that peers are identified by node id
     /// alone. Such runs have no stray processes.
     pub(crate) fn ignores_process_ids(&self) -> bool {
-        self.mutant.is_some_and(Mutant::needs_process_ids_ignored)
+        self.has_planted_bug(Mutant::EndedSessionCounts)
     }
 
     /// Returns the total number of voters and observers.
@@ -348,12 +350,12 @@ impl Scenario {
     /// Returns whether voters may detect a silent leader before the fetch timeout expires, as they
     /// do when that timeout is not configured.
     pub(crate) fn has_fast_failure_detection(&self) -> bool {
-        self.fetch_timeout_ms() == 2000 && self.mutant.is_none()
+        self.fetch_timeout_ms() == 2000 && self.is_full_run()
     }
 
     /// Returns whether the run uses access control, with ACL rules stored in the log.
     pub(crate) fn uses_access_control(&self) -> bool {
-        self.seed % 4 == 3 && self.mutant.is_none()
+        self.seed % 4 == 3 && self.is_full_run()
     }
 }
 

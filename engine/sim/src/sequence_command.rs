@@ -1,6 +1,7 @@
 //! Implements `quorate-sim sequences`, which runs sequences of an operator's actions.
 
-use quorate_sim::sequences::{self, Case, Guard, MUTANTS, Options, Sequence};
+use quorate_sim::internal::Mutant;
+use quorate_sim::internal::sequences::{self, Case, MUTANTS, Options, Sequence};
 use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::process::ExitCode;
@@ -33,16 +34,19 @@ pub struct Arguments {
     trace: bool,
     /// Disable a guard: rollback, unlisted, outgrown or misdirected
     #[arg(long, value_name = "GUARD", value_parser = parse_guard)]
-    mutant: Option<Guard>,
+    mutant: Option<Mutant>,
     /// Number of sequences that run in parallel [default: the number of processors]
     #[arg(long, conflicts_with = "trace")]
     jobs: Option<NonZero<usize>>,
 }
 
-fn parse_guard(name: &str) -> Result<Guard, &'static str> {
-    let is_named = |guard: &Guard| format!("{guard:?}").eq_ignore_ascii_case(name);
-    let guard = MUTANTS.into_iter().find(is_named);
-    guard.ok_or("use rollback, unlisted, outgrown or misdirected")
+/// Returns the planted bug that disables the guard with this name.
+fn parse_guard(name: &str) -> Result<Mutant, &'static str> {
+    let found = MUTANTS
+        .into_iter()
+        .find(|(guard, _)| guard.eq_ignore_ascii_case(name));
+    let (_, mutant) = found.ok_or("use rollback, unlisted, outgrown or misdirected")?;
+    Ok(mutant)
 }
 
 /// Runs the chosen sequences, and prints how many match each case. Returns whether all of them are

@@ -186,6 +186,24 @@ counts! {
     strays: "strays",
     /// Messages that a replica reported as conflicting with its own state.
     conflicts: "conflicts",
+    /// Write groups that a leader began to hold, to wait for more appends.
+    holds_started: "held groups",
+    /// Holds that lasted until their deadline.
+    holds_timed_out: "expired holds",
+    /// Faults that fired while the leader held a group.
+    faults_during_hold: "faults during a hold",
+    /// Keys that a leader has deleted after their TTL.
+    expired_keys: "expired keys",
+    /// Keys whose renewal was acknowledged.
+    renewals: "renewals",
+    /// Acknowledged renewals of values that an earlier leader had written.
+    renewals_under_later_leader: "renewals under a later leader",
+    /// Keys whose renewal was refused.
+    refused_renewals: "refused renewals",
+    /// Keys that a worker has taken over because of their age.
+    takeovers: "takeovers by age",
+    /// Values that already had a TTL header when expiry was turned on.
+    headers_before_switch: "TTL headers before the switch",
 }
 
 impl fmt::Display for Stats {

@@ -56,8 +56,7 @@ use crate::clients::workload::{
     Batches, IdempotentProducer, NonIdempotentProducer, Reader, SlowReaderScan,
 };
 use crate::faults::plan::{Phase, Planned};
-use crate::holds::{ExtraStats, RunMode};
-use crate::mutant::Mutant;
+use crate::mutant::needs_bootstrap_scenario;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
 use crate::stats::Stats;
@@ -231,10 +230,8 @@ pub(crate) struct World {
     pub(crate) voluntary_transfers: VoluntaryTransfers,
     pub(crate) phase: Phase,
     pub(crate) stats: Stats,
-    pub(crate) mode: RunMode,
     /// The key index files that nodes have had at their earlier starts.
     pub(crate) saved_key_indexes: Vec<Vec<u8>>,
-    pub(crate) extra_stats: ExtraStats,
     pub(crate) trace: Trace,
 }
 
@@ -252,7 +249,6 @@ pub(crate) const NEVER: Nanos = Nanos::MAX;
 impl World {
     pub(crate) fn new(
         scenario: Scenario,
-        mode: RunMode,
         application: Option<SimulatedApplication>,
         tell: bool,
     ) -> Self {
@@ -264,8 +260,6 @@ impl World {
         // Reserve the last slot for a stray process.
         nodes.push(new_node(scenario.nodes(), &scenario, &mut rng.clone()));
         for node in &mut nodes {
-            node.is_impatient_candidate = mode.has_impatient_candidates;
-            node.is_flapping_leader = mode.has_flapping_leaders;
             node.measures_speed = true;
         }
         let checkers = Checkers {
@@ -322,9 +316,7 @@ impl World {
                 seeds: 1,
                 ..Stats::default()
             },
-            mode,
             saved_key_indexes: Vec::new(),
-            extra_stats: ExtraStats::default(),
             trace: Trace::new(tell),
             scenario,
             rng,
@@ -364,11 +356,7 @@ impl World {
     /// # Errors
     /// Returns the first violation.
     pub(crate) fn run(&mut self) -> Result<(), Violation> {
-        if self
-            .scenario
-            .mutant
-            .is_some_and(Mutant::needs_bootstrap_scenario)
-        {
+        if self.scenario.mutant.is_some_and(needs_bootstrap_scenario) {
             return bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace);
         }
         self.start_workers();
@@ -382,7 +370,7 @@ impl World {
         self.stats.simulated = self.now;
         self.check_final_logs()?;
         self.wipe_all_but_one()?;
-        let has_faults = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
+        let has_faults = self.scenario.is_full_run() && !self.scenario.faults.is_empty();
         if has_faults && self.application.is_none() {
             bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace)
         } else {

@@ -9,8 +9,7 @@ use crate::log::ages::RecordAges;
 use crate::segment::{SegmentFile, segment_path};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::make::SnapshotPlan;
-use crate::snapshot::mutant::SnapshotMutant;
-use quorate_raft::Offset;
+use quorate_raft::{Mutant, Offset};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -76,7 +75,7 @@ impl SnapshotPlan {
 
     /// Returns the offset below which tombstones have expired.
     pub(super) fn expired_tombstones_end_offset(&self) -> Offset {
-        if self.has_injected_bug(SnapshotMutant::DeletionsForgotten) {
+        if self.has_planted_bug(Mutant::DeletionsForgotten) {
             return Offset(i64::MAX);
         }
         self.tombstone_removal_limit.unwrap_or_else(|| {

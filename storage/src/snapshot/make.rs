@@ -24,11 +24,10 @@ use crate::log::segment_index::SegmentIndex;
 use crate::snapshot::check::snapshot_data_end_offset;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, snapshot_path};
 use crate::snapshot::key_map::KEYS_MAX;
-use crate::snapshot::mutant::SnapshotMutant;
 use crate::snapshot::state::PendingStateSave;
 use crate::snapshot::write::SnapshotWriter;
 use quorate_format::{Cleanup, CleanupPolicy, SnapshotHeader, SnapshotLogRange, StateMachineBatch};
-use quorate_raft::Offset;
+use quorate_raft::{Mutant, Offset, PlantedBug};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -87,8 +86,7 @@ pub struct SnapshotPlan {
     pub(super) record_ages: Option<RecordAges>,
     pub(super) cancel_flag: Arc<AtomicBool>,
     state_to_save: Option<Arc<PendingStateSave>>,
-    #[cfg(feature = "mutants")]
-    pub(crate) injected_bug: Option<SnapshotMutant>,
+    planted_bug: PlantedBug,
 }
 
 impl SnapshotPlan {
@@ -122,8 +120,7 @@ impl SnapshotPlan {
             record_ages: None,
             cancel_flag: Arc::default(),
             state_to_save: None,
-            #[cfg(feature = "mutants")]
-            injected_bug: None,
+            planted_bug: PlantedBug::default(),
         }
     }
 
@@ -185,21 +182,13 @@ impl SnapshotPlan {
             && (self.cleanup_policy.cleanup == Cleanup::Compact || self.state_to_save.is_some())
     }
 
-    /// Injects a deliberate bug for mutation testing.
-    #[cfg(feature = "mutants")]
-    pub fn make_mistake(&mut self, mutant: SnapshotMutant) {
-        self.injected_bug = Some(mutant);
+    /// Plants `mutant` in this plan. Does nothing in a production build.
+    pub fn plant_bug(&mut self, mutant: Option<Mutant>) {
+        self.planted_bug = PlantedBug::new(mutant);
     }
 
-    #[cfg(feature = "mutants")]
-    pub(super) fn has_injected_bug(&self, mutant: SnapshotMutant) -> bool {
-        self.injected_bug == Some(mutant)
-    }
-
-    #[cfg(not(feature = "mutants"))]
-    #[allow(clippy::unused_self)]
-    pub(super) fn has_injected_bug(&self, _: SnapshotMutant) -> bool {
-        false
+    pub(super) fn has_planted_bug(&self, mutant: Mutant) -> bool {
+        self.planted_bug.is(mutant)
     }
 
     /// Estimates the total bytes that [`Self::run`] reports to its [`Pace`].
@@ -267,7 +256,7 @@ impl SnapshotPlan {
             Cleanup::Delete => self.log_start_after_retention(disk)?,
         };
         let rewrites =
-            self.has_injected_bug(SnapshotMutant::Rewritten) && self.previous_snapshot.is_some();
+            self.has_planted_bug(Mutant::SnapshotRewritten) && self.previous_snapshot.is_some();
         let limit = if rewrites { self.start_offset() } else { limit };
         if limit <= self.start_offset() && !rewrites {
             return Ok(None);
@@ -309,7 +298,7 @@ impl SnapshotPlan {
             writer.abort();
             return Err(error);
         }
-        if self.has_injected_bug(SnapshotMutant::NotFlushed) {
+        if self.has_planted_bug(Mutant::TrimmedTooEarly) {
             writer.skip_final_flush();
         }
         Ok(Some(writer.finish()?))
@@ -368,16 +357,14 @@ impl SnapshotPlan {
                 first_readable_offset,
             }),
             cluster_id: self.cluster_id.clone().or(known),
-            encoded_derived_state: Some(
-                if self.has_injected_bug(SnapshotMutant::ProducersForgotten) {
-                    DerivedState::new(self.producer_limits, summary.log_end.offset)
-                        .encode_for_snapshot(summary.log_end.offset)
-                } else {
-                    summary
-                        .derived_state
-                        .encode_for_snapshot(summary.log_end.offset)
-                },
-            ),
+            encoded_derived_state: Some(if self.has_planted_bug(Mutant::ProducersForgotten) {
+                DerivedState::new(self.producer_limits, summary.log_end.offset)
+                    .encode_for_snapshot(summary.log_end.offset)
+            } else {
+                summary
+                    .derived_state
+                    .encode_for_snapshot(summary.log_end.offset)
+            }),
             earlier_snapshots: self.snapshot_creation_times(summary.log_end.offset),
             first_tombstone_offset: Some(Offset(i64::MAX)),
             tombstones_kept_from_offset: Some(match self.cleanup_policy.cleanup {

@@ -111,7 +111,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     }
 
     /// Skips the final flush, to inject
-    /// [`SnapshotMutant::NotFlushed`](super::mutant::SnapshotMutant).
+    /// [`Mutant::TrimmedTooEarly`](quorate_raft::Mutant::TrimmedTooEarly).
     pub(crate) fn skip_final_flush(&mut self) {
         self.should_skip_final_flush = true;
     }

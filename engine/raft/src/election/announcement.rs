@@ -199,7 +199,7 @@ impl Raft {
             // voters, and a dynamic voter set may be stale, so such replicas follow any leader.
             None if self.is_voter()
                 && (!self.may_voters_have_changed()
-                    || self.is_mutant(Mutant::UnknownLeaderRefused))
+                    || self.has_planted_bug(Mutant::UnknownLeaderRefused))
                 && self.voters().get(leader_id).is_none() =>
             {
                 Some("the leader is not a voter")

@@ -29,7 +29,8 @@ impl Raft {
     /// Returns whether a peer may raise this replica's epoch to `epoch`.
     pub(crate) fn is_plausible_epoch(&self, epoch: Epoch) -> bool {
         let leap = i64::from(epoch.0) - i64::from(self.epoch().0);
-        let is_log_empty = self.log.end() == Offset(0) || self.is_mutant(Mutant::EpochLeapTaken);
+        let is_log_empty =
+            self.log.end() == Offset(0) || self.has_planted_bug(Mutant::EpochLeapTaken);
         let is_of_clock = self.restore_gap() == RestoreGapState::Open
             && restore_position_from_epoch(epoch).is_some();
         epoch < EPOCH_LIMIT && (is_log_empty || is_of_clock || leap <= i64::from(EPOCH_LEAP_MAX))

@@ -38,7 +38,7 @@ pub(crate) struct ElectionWriteWait {
 impl Raft {
     /// Returns the longest time for which a replica waits for a slow disk, in ms.
     pub(crate) fn disk_patience_ms(&self) -> u64 {
-        if self.is_mutant(Mutant::SlowVotesIgnored) {
+        if self.has_planted_bug(Mutant::SlowVotesIgnored) {
             return 0;
         }
         let timeout_ms = self.config.election_timeout_ms;
@@ -48,7 +48,7 @@ impl Raft {
     /// Returns whether the timers of the role stand still. No peer can respond to a replica that is
     /// waiting for its election state, because that replica has sent nothing.
     pub(crate) fn is_waiting_for_election_write(&self) -> bool {
-        !self.election.is_durable() && !self.is_mutant(Mutant::SlowVotesIgnored)
+        !self.election.is_durable() && !self.has_planted_bug(Mutant::SlowVotesIgnored)
     }
 
     /// Records that a write of the election state was requested.
@@ -121,7 +121,7 @@ impl Raft {
             && !candidate
                 .tally
                 .could_win_with_responders(&candidate.pre_vote_refusers)
-            && !self.has_impatient_candidate_bug();
+            && !self.has_planted_bug(Mutant::CandidateImpatient);
         if !is_patient {
             return false;
         }

@@ -39,7 +39,7 @@ impl Raft {
     /// Returns the estimated time to persist a vote, in ms. It is capped at the election timeout,
     /// because a write to a full disk can take arbitrarily long.
     fn vote_persist_latency_ms(&self) -> u64 {
-        if self.is_mutant(Mutant::SlowVotesIgnored) {
+        if self.has_planted_bug(Mutant::SlowVotesIgnored) {
             return 0;
         }
         self.vote_persist_latency

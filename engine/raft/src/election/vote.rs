@@ -62,12 +62,13 @@ impl Raft {
         if self.may_voters_have_changed() || self.voters().is_empty() {
             // The local voter set may be stale, so the log comparison decides. But a replica that
             // is in contact with a leader does not let a non-voter depose it.
-            let hears_leader =
-                !self.may_grant_pre_vote(now) && !self.is_mutant(Mutant::StrangerDeposesLeader);
+            let hears_leader = !self.may_grant_pre_vote(now)
+                && !self.has_planted_bug(Mutant::StrangerDeposesLeader);
             // A non-voter with a shorter log gets no vote. Adopting its epoch would only disrupt
             // elections.
             let is_behind = !self.log.is_other_log_up_to_date(request.last);
-            let refuses = self.is_mutant(Mutant::StrangerRefused) || hears_leader || is_behind;
+            let refuses =
+                self.has_planted_bug(Mutant::StrangerRefused) || hears_leader || is_behind;
             if is_binding && !is_voter && refuses {
                 self.on_non_voter_with_newer_epoch(now, epoch, out);
                 return Ok(false);
@@ -188,8 +189,8 @@ impl Raft {
         match &self.state {
             State::Leader(_) => false,
             State::Follower(follower) => {
-                let is_silent =
-                    follower.fetch_deadline <= now && !self.is_mutant(Mutant::ObserverWaitsForEver);
+                let is_silent = follower.fetch_deadline <= now
+                    && !self.has_planted_bug(Mutant::ObserverWaitsForEver);
                 let is_gone = is_silent || follower.early_pre_vote.is_leader_presumed_dead;
                 !follower.has_fetched || follower.leader_resigned || is_gone
             }

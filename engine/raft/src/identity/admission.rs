@@ -148,7 +148,8 @@ impl Raft {
         let own = &identities.own_identity;
         if replica == own.replica {
             // A replica may ask itself when it looks for the leader.
-            let is_copy = start != own.start && start != 0 && !self.is_mutant(Mutant::CopyHeard);
+            let is_copy =
+                start != own.start && start != 0 && !self.has_planted_bug(Mutant::CopyHeard);
             return is_copy.then_some((RefusalReason::CopiedDirectory, replica));
         }
         let claim = match request {
@@ -188,13 +189,13 @@ impl Raft {
         // A log that defines the voters lists this directory, so the holder is outdated instead.
         let is_stray = !is_same_directory && !self.has_voters_in_log();
         Some(
-            if is_stray || is_wiped && !self.is_mutant(Mutant::EmptiedVoterHeard) {
+            if is_stray || is_wiped && !self.has_planted_bug(Mutant::EmptiedVoterHeard) {
                 Claimant::OtherDisk
             } else if is_same_directory && [0, held.process.start].contains(&start) {
                 Claimant::Holder
             } else if !is_same_directory
                 || held.process.start == 0
-                || self.is_mutant(Mutant::CopyHeard)
+                || self.has_planted_bug(Mutant::CopyHeard)
             {
                 Claimant::Unknown
             } else if table.is_voter_alive(replica.id, now, self.config.fetch_timeout_ms) {
@@ -219,7 +220,7 @@ impl Raft {
         let is_new_holder = match (self.classify_claimant(now, replica, start)?, claim) {
             (Claimant::Holder, _) => false,
             (Claimant::OtherDisk, Claim::Call) => return None,
-            (Claimant::OtherDisk, _) if self.is_mutant(Mutant::StrayHeard) => return None,
+            (Claimant::OtherDisk, _) if self.has_planted_bug(Mutant::StrayHeard) => return None,
             (Claimant::OtherDisk, Claim::Fetch(_))
                 if self.try_replace_voter_directory(now, replica, start) =>
             {
@@ -285,7 +286,7 @@ impl Raft {
             && !self.has_voters_in_log()
             && !own.eq(process.voters.iter().copied())
             && counts()
-            && !self.is_mutant(Mutant::OtherVotersHeard)
+            && !self.has_planted_bug(Mutant::OtherVotersHeard)
     }
 
     /// Advances the replacement of a voter's lost data directory, and returns whether `replica` is
@@ -445,7 +446,8 @@ impl Raft {
         let is_fixed = !self.has_voters_in_log()
             && self.voters().len() > 2
             && !self.awaits_unanimous_bootstrap();
-        let is_named = is_fixed && contains_disk_id(start) && !self.is_mutant(Mutant::StrayHeard);
+        let is_named =
+            is_fixed && contains_disk_id(start) && !self.has_planted_bug(Mutant::StrayHeard);
         is_named.then_some(ReplicaKey { id, directory_id })
     }
 
@@ -640,7 +642,7 @@ impl Raft {
         };
         sender_start == 0
             || identities.last_vote_recipient == Some((self.epoch(), sender_start))
-            || self.is_mutant(Mutant::CopyHeard)
+            || self.has_planted_bug(Mutant::CopyHeard)
     }
 
     /// Records which process received this epoch's vote.

@@ -432,7 +432,7 @@ impl Raft {
         // voter whose clock is wrong.
         let needs_all =
             self.awaits_unanimous_bootstrap() && self.restore_gap() == RestoreGapState::Settled;
-        if needs_all && !self.is_mutant(Mutant::MajorityFounds) {
+        if needs_all && !self.has_planted_bug(Mutant::MajorityFounds) {
             tally.require_unanimity()
         } else {
             tally
@@ -454,7 +454,7 @@ impl Raft {
         let has_records =
             request.last.epoch > candidate.log_lineage.restore_epoch.unwrap_or(Epoch(0));
         let joins = !self.is_voter() || self.bootstrap.joins_existing_quorum;
-        let joins = joins && !self.is_mutant(Mutant::JoinerVotes);
+        let joins = joins && !self.has_planted_bug(Mutant::JoinerVotes);
         let is_careful = self.bootstrap.policy == BootstrapPolicy::All || joins;
         if self.awaits_quorum_admission() && is_careful {
             // Only a log proves that this directory is the voter's. The exception is a pair of
@@ -533,7 +533,7 @@ impl Raft {
                 .contains_key(&voter.key.id)
         });
         assert!(
-            voters.len() == self.voters().len() || self.is_mutant(Mutant::MajorityFounds),
+            voters.len() == self.voters().len() || self.has_planted_bug(Mutant::MajorityFounds),
             "a founder without all votes"
         );
         let State::Leader(leader) = &mut self.state else {

@@ -106,7 +106,7 @@ impl Raft {
             _ => None,
         };
         self.is_superseded(now, process)
-            || progress.is_some_and(is_other_fetching) && !self.is_mutant(Mutant::CopyHeard)
+            || progress.is_some_and(is_other_fetching) && !self.has_planted_bug(Mutant::CopyHeard)
     }
 
     /// Returns whether a leader has replaced `process` with a successor that may still be alive.
@@ -115,13 +115,13 @@ impl Raft {
         let memory_ms = SUCCESSOR_MEMORY_FETCH_TIMEOUTS * self.config.fetch_timeout_ms;
         let table = self.voter_process_table.as_ref();
         table.is_some_and(|table| table.is_superseded(process, now, memory_ms))
-            && !self.is_mutant(Mutant::CopyHeard)
+            && !self.has_planted_bug(Mutant::CopyHeard)
     }
 
     /// Schedules a probe of the accepted process, if `process` is another one of its directory.
     pub(crate) fn probe_if_possible_clone(&mut self, now: Instant, process: &Introduction) {
         let Introduction { replica, start, .. } = *process;
-        if self.is_mutant(Mutant::CopyHeard) {
+        if self.has_planted_bug(Mutant::CopyHeard) {
             return;
         }
         let Some(identities) = &mut self.voter_process_table else {

@@ -112,7 +112,7 @@ impl Raft {
         if self.restore_gap() != RestoreGapState::Open {
             return Some(next);
         }
-        let wall_ms = if self.is_mutant(Mutant::GapIgnoresClock) {
+        let wall_ms = if self.has_planted_bug(Mutant::GapIgnoresClock) {
             0
         } else {
             self.wall_clock_ms(now)?
@@ -166,7 +166,7 @@ impl Raft {
         let origin = self.log_identity.restore_epoch();
         let mut epochs = self.log.epochs().iter().map(|start| start.epoch);
         let first = epochs.find(|epoch| *epoch > origin);
-        let first = first.filter(|_| !self.is_mutant(Mutant::GapOfLastLeader));
+        let first = first.filter(|_| !self.has_planted_bug(Mutant::GapOfLastLeader));
         self.mark_restore_gap_agreed(first.unwrap_or(self.epoch()));
     }
 
@@ -203,7 +203,7 @@ impl Raft {
         if stamp.restore_gap == RestoreGapState::Open {
             let agrees = stamp.unix_time_s.abs_diff(self.advertised_unix_time_s())
                 <= CLOCK_TOLERANCE_S
-                || self.is_mutant(Mutant::GapOfAnyClock);
+                || self.has_planted_bug(Mutant::GapOfAnyClock);
             if !agrees {
                 self.report_conflict(CLOCK_SKEW_MESSAGE, Some(from), out);
             }
@@ -249,7 +249,7 @@ impl Raft {
         let is_stored = self.log_identity.stored_restore_gap() == RestoreGapState::Agreed
             && self.election.is_durable();
         let is_due = self.restore_gap() == RestoreGapState::Agreed
-            && (is_stored || self.is_mutant(Mutant::GapNotStored))
+            && (is_stored || self.has_planted_bug(Mutant::GapNotStored))
             && self.epoch() >= first
             && self.log.start_position().epoch < first;
         restore_position_from_epoch(first).filter(|_| is_due && !self.has_storage_failed)

@@ -318,7 +318,7 @@ impl Raft {
     #[must_use]
     pub fn known_committed_offset(&self) -> Offset {
         let noted = self.log_identity.current_identity.committed_offset;
-        let is_forgotten = self.is_mutant(Mutant::HistoryIgnored);
+        let is_forgotten = self.has_planted_bug(Mutant::HistoryIgnored);
         let noted = if is_forgotten { Offset(0) } else { noted };
         noted.max(self.committed_offset.unwrap_or_default())
     }

@@ -56,7 +56,7 @@ pub fn hash_quorum_name(name: &str) -> u64 {
 
 impl Raft {
     pub(crate) fn quorum_name_hashes(&self) -> QuorumNameHashes {
-        if self.is_mutant(Mutant::NameIgnored) {
+        if self.has_planted_bug(Mutant::NameIgnored) {
             return QuorumNameHashes::default();
         }
         let is_listed = || self.config.voters.get(self.local_id()).is_some();

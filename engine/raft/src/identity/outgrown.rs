@@ -20,7 +20,7 @@
 
 use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
 use crate::message::Request;
-use crate::mutant::Guard;
+use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
 use quorate_types::{Epoch, Instant, Offset, OffsetAndEpoch};
 
@@ -74,7 +74,9 @@ impl Raft {
         } || peer.committed_voters_position.is_some_and(is_lacking);
         let is_same_log = peer.history_id.id != 0 && peer.history_id == self.history_id();
         let has_led = matches!(self.state, State::Leader(_) | State::Resigned(_));
-        if !(has_led && is_same_log && has_continued) || self.is_guard_disabled(Guard::Outgrown) {
+        if !(has_led && is_same_log && has_continued)
+            || self.has_planted_bug(Mutant::OutgrownVoterLeads)
+        {
             return None;
         }
         if peer.is_sent_to_unlisted_address() {

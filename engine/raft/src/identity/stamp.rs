@@ -14,7 +14,7 @@ use crate::identity::quorum_identity::QuorumIdentity;
 use crate::identity::rollback::EpochChecksum;
 use crate::membership::voters::VotersRecord;
 use crate::message::{Request, Response};
-use crate::mutant::{Guard, Mutant};
+use crate::mutant::Mutant;
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use alloc::vec::Vec;
@@ -331,7 +331,7 @@ impl Raft {
             return mismatch;
         }
         let stamp = stamp.as_ref()?;
-        if self.is_misdirected(stamp) && !self.is_guard_disabled(Guard::Misdirected) {
+        if self.is_misdirected(stamp) && !self.has_planted_bug(Mutant::MisdirectedVoterHeard) {
             return Some(PeerRejectionReason::Misdirected);
         }
         self.check_sole_voter_is_current(stamp, request)
@@ -422,7 +422,7 @@ impl Raft {
             return Some(PeerRejectionReason::Name);
         }
         let is_unlisted = self.may_be_drawn_into_other_quorum()
-            && !self.is_guard_disabled(Guard::Unlisted)
+            && !self.has_planted_bug(Mutant::UnlistedQuorumHeard)
             && self.ignore_if_unlisted_quorum(now, endpoint?, stamp.unwrap_or_default());
         is_unlisted.then_some(PeerRejectionReason::UnlistedAddress)
     }
@@ -431,7 +431,7 @@ impl Raft {
         let other = stamp?.quorum_identity();
         let own = self.quorum_identity()?;
         let is_other =
-            own.proves_different_quorum(&other) && !self.is_mutant(Mutant::HistoryIgnored);
+            own.proves_different_quorum(&other) && !self.has_planted_bug(Mutant::HistoryIgnored);
         is_other.then_some(PeerRejectionReason::History {
             own: own.history_id,
             other: other.history_id,

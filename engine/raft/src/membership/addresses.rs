@@ -142,7 +142,7 @@ impl Raft {
     }
 
     fn should_verify_addresses(&self) -> bool {
-        self.voter_process_table.is_some() && !self.is_mutant(Mutant::UnreachedAddressCounts)
+        self.voter_process_table.is_some() && !self.has_planted_bug(Mutant::UnreachedAddressCounts)
     }
 
     /// Returns the address that this replica announces as leader.
@@ -403,7 +403,7 @@ impl Raft {
             && claim.is_old_address_unused
             && !self.is_proven_clone(claim.replica, claim.process_start_id)
             && !identities.is_voter_alive(id, now, self.config.fetch_timeout_ms)
-            && !self.is_mutant(Mutant::MovedVotersLost)
+            && !self.has_planted_bug(Mutant::MovedVotersLost)
     }
 
     pub(super) fn change_voter_address(&mut self, replica: ReplicaKey, new_endpoint: Endpoint) {

@@ -119,7 +119,8 @@ impl Raft {
         required_responses: RequiredResponses,
         out: &mut Outputs,
     ) -> Result<(), VoterChangeError> {
-        if self.is_mutant(Mutant::ChangeNotConfirmed) || self.is_mutant(Mutant::MajorityNotChecked)
+        if self.has_planted_bug(Mutant::ChangeNotConfirmed)
+            || self.has_planted_bug(Mutant::MajorityNotChecked)
         {
             return Ok(());
         }

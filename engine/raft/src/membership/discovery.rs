@@ -151,8 +151,8 @@ impl Raft {
     }
 
     fn is_searching_for_peers(&self, now: Instant) -> bool {
-        let is_off = self.is_mutant(Mutant::MovedVotersLost)
-            || self.is_mutant(Mutant::ObserverWaitsForEver) && !self.is_voter();
+        let is_off = self.has_planted_bug(Mutant::MovedVotersLost)
+            || self.has_planted_bug(Mutant::ObserverWaitsForEver) && !self.is_voter();
         let lacks_address = self
             .other_voters()
             .any(|id| self.voter_address(id).is_none());

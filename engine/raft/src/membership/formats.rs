@@ -178,7 +178,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             unreachable!("only a leader switches formats");
         };
-        if !self.log_identity.is_enabled() || self.is_mutant(Mutant::GateSkipped) {
+        if !self.log_identity.is_enabled() || self.has_planted_bug(Mutant::GateSkipped) {
             return Ok(());
         }
         let voters_without = |has: &dyn Fn(SenderMetadata) -> bool| -> Vec<NodeId> {

@@ -77,7 +77,7 @@ impl Raft {
                 Some(None) => unsupported.push(id),
             }
         }
-        if !unsupported.is_empty() && !self.is_mutant(Mutant::UpgradeWithoutDirectory) {
+        if !unsupported.is_empty() && !self.has_planted_bug(Mutant::UpgradeWithoutDirectory) {
             return Err(VoterChangeError::Unsupported(unsupported));
         }
         self.move_voters_to_log(now, self.with_current_addresses(voters), out)

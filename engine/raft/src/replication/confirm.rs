@@ -102,7 +102,8 @@ impl Raft {
     pub fn is_leadership_confirmed(&self, round: ConfirmationRound) -> bool {
         let voters = self.voters().voters().iter();
         let responded = voters.filter(|voter| self.has_replica_confirmed(voter.key, round));
-        responded.count() >= self.voters().majority() || self.is_mutant(Mutant::ReadNotConfirmed)
+        responded.count() >= self.voters().majority()
+            || self.has_planted_bug(Mutant::ReadNotConfirmed)
     }
 
     /// Returns whether `replica` has confirmed the leadership in `round`. The leader itself always

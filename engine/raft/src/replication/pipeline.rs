@@ -214,7 +214,7 @@ impl LeaderSession {
         }
     }
 
-    /// Keeps the previous session's send position, to inject the bug [`Mutant::SentOffsetKept`].
+    /// Keeps the previous session's send position, for the planted bug [`Mutant::SentOffsetKept`].
     pub(crate) fn inherit_send_position(&mut self, before: Self) {
         self.next_send_position = before.next_send_position;
     }
@@ -296,8 +296,8 @@ impl Raft {
     /// than an earlier one. Its offset must be ignored, because the replica may have restarted
     /// since.
     pub(crate) fn is_stale_pipelined_fetch(&mut self, request: &FetchRequest) -> bool {
-        let ended_counts = self.is_mutant(Mutant::EndedSessionCounts);
-        let may_take_back = self.is_mutant(Mutant::AcknowledgementTakenBack);
+        let ended_counts = self.has_planted_bug(Mutant::EndedSessionCounts);
+        let may_take_back = self.has_planted_bug(Mutant::AcknowledgementTakenBack);
         let (State::Leader(leader), Some(session)) = (&mut self.state, request.session) else {
             return false;
         };
@@ -396,12 +396,6 @@ impl Raft {
     pub(crate) fn has_gap_before_batches(&self, batches: &[BatchMeta]) -> bool {
         let first = batches.first().map(|batch| batch.base_offset);
         self.is_pipelining() && first.is_some_and(|first| first != self.log.end())
-    }
-
-    /// Returns whether the injected bug [`Mutant::GapAppended`] applies to these batches.
-    pub(crate) fn should_inject_offset_gap(&self, batches: &[BatchMeta]) -> bool {
-        let first = batches.first().map(|batch| batch.base_offset);
-        self.is_mutant(Mutant::GapAppended) && first > Some(self.log.end())
     }
 
     /// Updates the pipelining session after a Fetch response. The session ends if the leader's next

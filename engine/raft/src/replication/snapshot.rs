@@ -139,7 +139,7 @@ impl Raft {
     /// injects a bug.
     #[must_use]
     pub fn should_repair_snapshots(&self) -> bool {
-        !self.is_mutant(Mutant::SnapshotNeverRepaired)
+        !self.has_planted_bug(Mutant::SnapshotNeverRepaired)
     }
 
     /// Makes a follower download a replacement for its damaged snapshot. The log is kept, so no

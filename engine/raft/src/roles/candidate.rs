@@ -148,7 +148,7 @@ impl Raft {
     /// for dead voters resolves split votes quickly.
     pub(crate) fn maybe_concede_election(&mut self, now: Instant) {
         let least_ms = self.min_election_backoff_ms();
-        let waits_for_winner = !self.is_mutant(Mutant::SlowVotesIgnored);
+        let waits_for_winner = !self.has_planted_bug(Mutant::SlowVotesIgnored);
         let State::Candidate(state) = &mut self.state else {
             return;
         };

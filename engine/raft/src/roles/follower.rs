@@ -275,7 +275,7 @@ impl Raft {
         let taken = match response.diverging {
             Some(diverging) => self.truncate_diverging_log(now, diverging, from, out),
             None if self.has_gap_before_batches(batches)
-                && !self.should_inject_offset_gap(batches) =>
+                && !(self.has_planted_bug(Mutant::GapAppended) && batches[0].base_offset > end) =>
             {
                 true
             }
@@ -361,7 +361,11 @@ impl Raft {
         out: &mut Outputs,
     ) -> bool {
         let mut acceptable = count_acceptable_batches(&self.log, self.epoch(), batches);
-        if self.should_inject_offset_gap(batches) {
+        if self.has_planted_bug(Mutant::GapAppended)
+            && batches
+                .first()
+                .is_some_and(|first| first.base_offset > self.log.end())
+        {
             acceptable = Some(batches.len());
         }
         let Some(count) = acceptable else {
@@ -375,7 +379,15 @@ impl Raft {
             }
             self.adopt_fetched_voters(voters);
             out.push(Output::AppendFetched { count });
-            if let Some(flushed) = self.injected_false_flushed_offset() {
+            if self.has_planted_bug(Mutant::FollowerAcknowledgesUnflushed)
+                || self.has_planted_bug(Mutant::PipelineAcknowledgesUnflushed)
+                    && self.is_pipelining()
+            {
+                self.log.on_flushed(self.log.generation(), self.log.end());
+            }
+            #[cfg(feature = "mutants")]
+            if self.has_planted_bug(Mutant::StaleFlushed) {
+                let flushed = self.flushed_before_truncation.min(self.log.end());
                 self.log.on_flushed(self.log.generation(), flushed);
             }
         }
@@ -454,7 +466,7 @@ impl Raft {
         }
         let mut end = self.verified_truncation_offset(diverging);
         let mut kept = self.known_committed_offset().max(self.log.start());
-        if self.is_mutant(Mutant::CutsCommitted) {
+        if self.has_planted_bug(Mutant::CutsCommitted) {
             (end, kept) = (self.log.start(), self.log.start());
         }
         if end < kept || diverging.offset < kept {
@@ -465,9 +477,12 @@ impl Raft {
             self.report_conflict("a divergence beyond the log end", Some(from), out);
             return false;
         }
-        self.before_truncation();
+        #[cfg(feature = "mutants")]
+        if self.has_planted_bug(Mutant::StaleFlushed) {
+            self.flushed_before_truncation = self.log.flushed_offset();
+        }
         let generation = self.log.truncate_to(end);
-        if !self.is_mutant(Mutant::TruncationKeepsVoters) {
+        if !self.has_planted_bug(Mutant::TruncationKeepsVoters) {
             self.voters.truncate_to(end);
         }
         self.forget_former_voters();

@@ -280,7 +280,7 @@ impl Raft {
             leading_since: now,
             is_withholding_records: false,
             sends_uncommitted_to_observers: !self.has_voters_in_log()
-                || self.is_mutant(Mutant::RemovalToldEarly),
+                || self.has_planted_bug(Mutant::RemovalToldEarly),
         };
         self.lost_elections = 0;
         self.record_leadership_start(now);
@@ -369,7 +369,8 @@ impl Raft {
         stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
-        if request.current_leader_epoch < self.epoch() && self.is_mutant(Mutant::DeposedFetchCounts)
+        if request.current_leader_epoch < self.epoch()
+            && self.has_planted_bug(Mutant::DeposedFetchCounts)
         {
             self.record_fetch_acknowledgement(now, request, stamp, out);
         }
@@ -526,10 +527,10 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let (log_end, local_id) = (self.log.end(), self.local_id());
-        let hears_old_key = self.is_mutant(Mutant::OldKeyHeard);
+        let hears_old_key = self.has_planted_bug(Mutant::OldKeyHeard);
         let is_voter = self.voters().contains(request.replica)
             || hears_old_key && self.voters().get(request.replica.id).is_some();
-        let keeps_sent = self.is_mutant(Mutant::SentOffsetKept);
+        let keeps_sent = self.has_planted_bug(Mutant::SentOffsetKept);
         let severity = self.disk_trouble().severity();
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -606,7 +607,7 @@ impl Raft {
             return false;
         };
         let lease_ms = self.config.fetch_timeout_ms * 9 / 10;
-        let counts_removed = self.is_mutant(Mutant::LeaseCountsRemoved);
+        let counts_removed = self.has_planted_bug(Mutant::LeaseCountsRemoved);
         let is_recent = |one: &&Progress| {
             one.last_contact_at
                 .is_some_and(|at| now.ms_since(at) < lease_ms)
@@ -615,7 +616,7 @@ impl Raft {
         if counts_removed {
             lately += leader.observers.iter_active(now).filter(is_recent).count();
         }
-        lately + 1 >= self.voters().majority() || self.is_mutant(Mutant::LeaseIgnored)
+        lately + 1 >= self.voters().majority() || self.has_planted_bug(Mutant::LeaseIgnored)
     }
 
     /// Advances the high watermark to the offset that a majority has flushed, provided that it
@@ -625,8 +626,8 @@ impl Raft {
     /// them. After a restore, nothing is committed until the log has skipped past the offsets that
     /// lost records may have used.
     pub(crate) fn maybe_advance_high_watermark(&mut self, now: Instant, out: &mut Outputs) {
-        let commits_old_epoch = self.is_mutant(Mutant::CommitsOldEpoch);
-        let flushed = if self.is_mutant(Mutant::LeaderCountsUnflushed) {
+        let commits_old_epoch = self.has_planted_bug(Mutant::CommitsOldEpoch);
+        let flushed = if self.has_planted_bug(Mutant::LeaderCountsUnflushed) {
             self.log.end()
         } else {
             self.log.flushed_offset()

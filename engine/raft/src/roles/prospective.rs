@@ -38,7 +38,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         assert!(self.is_voter(), "an observer stood for election");
-        if self.is_mutant(Mutant::PreVoteRaisesEpoch)
+        if self.has_planted_bug(Mutant::PreVoteRaisesEpoch)
             && let Some(epoch) = self.next_epoch()
         {
             self.become_unattached(now, epoch, None, "a mistake", out);

@@ -4,6 +4,7 @@
 //! probes that it returns, and passes in their outcomes and the probes of other voters. Nothing is
 //! measured until it calls [`Raft::start_measuring_speed`].
 
+use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, Shutdown, State};
 use crate::replication::progress::Progress;
@@ -214,7 +215,7 @@ impl Raft {
         }
         let voters = self.live_voters(now, leader);
         let candidates = self.candidates_for_speed(now, leader);
-        if self.has_flapping_leader_bug() {
+        if self.has_planted_bug(Mutant::LeaderFlaps) {
             return self.verdict_without_hysteresis(latest, &voters, &candidates);
         }
         let (State::Leader(leader), Some(speed)) = (&mut self.state, &mut self.speed) else {
@@ -243,7 +244,7 @@ impl Raft {
         })
     }
 
-    /// Decides as the simulator's mutant does: any voter that is faster right now takes over.
+    /// Implements the planted bug [`Mutant::LeaderFlaps`]: any voter that is faster right now takes over.
     fn verdict_without_hysteresis(
         &self,
         latest: &Survey,
@@ -297,7 +298,8 @@ impl Raft {
                 .voters
                 .get(id)
                 .is_some_and(Progress::is_building_key_index);
-            !lacks_index && (!self.is_demoted(now, *id) || self.has_flapping_leader_bug())
+            !lacks_index
+                && (!self.is_demoted(now, *id) || self.has_planted_bug(Mutant::LeaderFlaps))
         });
         // The length of a log changes with each commit, and the transfer waits for it anyway.
         ids.sort_by_key(|id| {

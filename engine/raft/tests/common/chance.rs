@@ -209,17 +209,35 @@ fn deliver_any(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
     }
 }
 
-/// Injects the membership bug named by the `MUTANT` environment variable, if any, to verify that
-/// the tests detect it.
-#[cfg(feature = "mutants")]
-pub fn with_mutant(mut raft: Raft) -> Raft {
-    let wanted = std::env::var("MUTANT").unwrap_or_default();
-    let all = Mutant::OF_MEMBERSHIP.into_iter();
-    if let Some(mutant) = all
-        .into_iter()
-        .find(|mutant| format!("{mutant:?}") == wanted)
-    {
-        raft.mutate(mutant);
-    }
-    raft
+/// The planted bugs that the tests with voter changes must detect.
+pub const MEMBERSHIP_MUTANTS: [Mutant; 22] = [
+    Mutant::StrangerRefused,
+    Mutant::UnknownLeaderRefused,
+    Mutant::VotersChangedTooEarly,
+    Mutant::TwoChangesAtOnce,
+    Mutant::TruncationKeepsVoters,
+    Mutant::LeaderRemovesItself,
+    Mutant::MajorityNotChecked,
+    Mutant::ChangeNotConfirmed,
+    Mutant::LaggardAdded,
+    Mutant::TargetForgotten,
+    Mutant::RemovalToldEarly,
+    Mutant::VotersCountLate,
+    Mutant::StartForgetsVoters,
+    Mutant::LeavingVoterLeads,
+    Mutant::UpdateDropsTarget,
+    Mutant::OldKeyHeard,
+    Mutant::StrangerDeposesLeader,
+    Mutant::LeaseCountsRemoved,
+    Mutant::DeadRemovedLast,
+    Mutant::UpgradeWithoutDirectory,
+    Mutant::ChangeDuringReassignment,
+    Mutant::FollowerAcknowledgesUnflushed,
+];
+
+/// Returns the bug that the `MUTANT` environment variable names, if any.
+pub fn mutant_from_environment() -> Option<Mutant> {
+    let wanted = std::env::var("MUTANT").ok()?;
+    let is_wanted = |mutant: &Mutant| format!("{mutant:?}") == wanted;
+    MEMBERSHIP_MUTANTS.into_iter().find(is_wanted)
 }

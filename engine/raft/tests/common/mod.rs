@@ -426,8 +426,7 @@ impl Cluster {
         let mut raft = Raft::with_voters(config, election, log, voters, node.now, &mut out);
         raft.know_start_epoch(node.disk.log_start.epoch);
         raft.know_snapshots(&node.disk.stored_snapshots());
-        #[cfg(feature = "mutants")]
-        let raft = chance::with_mutant(raft);
+        raft.plant_bug(chance::mutant_from_environment());
         node.raft = Some(raft);
         node.is_shut_down = false;
         node.high_watermark = None;

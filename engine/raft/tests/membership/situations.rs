@@ -545,7 +545,7 @@ fn membership_mutants_are_detected() {
         return;
     }
     let program = std::env::current_exe().expect("this program");
-    for mutant in Mutant::OF_MEMBERSHIP {
+    for mutant in common::chance::MEMBERSHIP_MUTANTS {
         let fails = |filter: &str| {
             let mut run = Command::new(&program);
             run.env("MUTANT", format!("{mutant:?}")).arg(filter);

@@ -12,7 +12,7 @@ use super::confirmations::CONFIRMATION_TIMEOUT_MS;
 use super::context::{Context, PendingRequests, Requester};
 use crate::replica::{RefusedRenewals, Replica};
 use crate::work::response::Answer;
-use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Offset, Role};
+use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Mutant, Offset, Role};
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
 };
@@ -135,7 +135,12 @@ impl Renewals {
             Ok(request.linger_ms)
         });
         let linger_ms = match renewed {
-            Ok(_) if cx.replica.renews_without_confirmation() => {
+            Ok(_)
+                if cx
+                    .replica
+                    .raft()
+                    .has_planted_bug(Mutant::DeposedLeaderRenews) =>
+            {
                 return cx.responses.push(renewal.into_answer(None));
             }
             // A sole voter's round costs nothing.

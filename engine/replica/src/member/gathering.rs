@@ -177,8 +177,7 @@ impl GroupCommitPlanner {
         self.hold_deadline.is_some()
     }
 
-    /// Postpones the end of the current hold, which is a deliberate bug.
-    #[cfg(feature = "mutants")]
+    /// Postpones the end of the current hold, for the planted bug `HoldNeverEnds`.
     pub(super) fn extend_hold_deadline(&mut self, now: Instant) {
         self.hold_deadline = Some(now.plus_ms(100));
     }

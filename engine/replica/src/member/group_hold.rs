@@ -19,7 +19,7 @@
 use super::Member;
 use super::gathering::GroupCommitPlanner;
 use crate::work::{Emitted, Work};
-use quorate_raft::{Instant, Role};
+use quorate_raft::{Instant, Mutant, Role};
 use quorate_storage::{LogCommand, StampedBatch};
 
 /// A member's state for holding write groups.
@@ -27,21 +27,12 @@ use quorate_storage::{LogCommand, StampedBatch};
 pub(super) struct WriteGroupHold {
     is_enabled: bool,
     group_commit_planner: GroupCommitPlanner,
-    /// Whether the deliberate bug of [`Member::inject_endless_hold_bug`] is enabled.
-    #[cfg(feature = "mutants")]
-    has_endless_hold_bug: bool,
 }
 
 impl Member {
     /// Allows the member to hold write groups while it leads.
     pub fn enable_write_group_hold(&mut self) {
         self.write_group_hold.is_enabled = true;
-    }
-
-    /// Enables a deliberate bug for mutation testing: a hold lasts as long as the leadership.
-    #[cfg(feature = "mutants")]
-    pub fn inject_endless_hold_bug(&mut self) {
-        self.write_group_hold.has_endless_hold_bug = true;
     }
 
     /// Prepares for the requests of an iteration. A Fetch that commits one group must not take the
@@ -109,8 +100,9 @@ impl Member {
         if !self.may_hold_writes() {
             return;
         }
-        #[cfg(feature = "mutants")]
-        if self.write_group_hold.has_endless_hold_bug && self.write_hold_deadline().is_some() {
+        if self.replica.raft().has_planted_bug(Mutant::HoldNeverEnds)
+            && self.write_hold_deadline().is_some()
+        {
             return self
                 .write_group_hold
                 .group_commit_planner

@@ -24,11 +24,10 @@
 mod reports;
 
 use super::Replica;
-use super::cleanup_mutant::InjectedCleanupBug;
 use super::clock_check::{ClockSkewCheck, ClockSkewWarning, JumpFilteredClock};
 use crate::now::Now;
 use quorate_format::{Cleanup, CleanupPolicy, no_op_batch};
-use quorate_raft::{CleanupProgress, Epoch, Instant, Offset, Role};
+use quorate_raft::{CleanupProgress, Epoch, Instant, Mutant, Offset, Role};
 use quorate_storage::{RecordAges, SnapshotInfo, SnapshotPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -90,7 +89,6 @@ pub(super) struct Cleaner {
     /// Whether the latest snapshot plan removes records by this replica's own decision.
     is_retention_planned: bool,
     retention_paused_until: Instant,
-    pub(super) injected_bug: Option<InjectedCleanupBug>,
 }
 
 impl Cleaner {
@@ -117,10 +115,6 @@ impl Cleaner {
             .compaction_timeline
             .newest_offset()
             .max(self.leader_compacted_end)
-    }
-
-    pub(super) fn has_injected_bug(&self, mutant: InjectedCleanupBug) -> bool {
-        cfg!(feature = "mutants") && self.injected_bug == Some(mutant)
     }
 }
 
@@ -312,10 +306,7 @@ impl Replica {
     }
 
     fn check_clock_skew(&self, now: Now) -> ClockSkewCheck {
-        if self
-            .cleaner
-            .has_injected_bug(InjectedCleanupBug::ClockUnchecked)
-        {
+        if self.raft.has_planted_bug(Mutant::ClockUnchecked) {
             ClockSkewCheck::Agreed(now.wall_ms)
         } else {
             (self.cleaner.clock)
@@ -378,12 +369,7 @@ impl Replica {
         let is_recent =
             |ms: u64| ms <= CAUGHT_UP_LAG_MAX_MS && ms + POST_PAUSE_DRAIN_MS <= awake_ms;
         match self.raft.role() {
-            _ if self
-                .cleaner
-                .has_injected_bug(InjectedCleanupBug::ReplacedPolicyUsed) =>
-            {
-                true
-            }
+            _ if self.raft.has_planted_bug(Mutant::ReplacedPolicyUsed) => true,
             Role::Leader => self.raft.leads_for_sure(now.instant),
             Role::Follower => self.raft.behind_ms(now.instant).is_some_and(is_recent),
             _ => false,
@@ -402,10 +388,8 @@ impl Replica {
             self.cleaner.is_retention_planned = false;
             return Some(plan.with_record_ages(self.cleaner.record_ages.clone()));
         }
-        let decides = self.raft.role() == Role::Leader
-            || self
-                .cleaner
-                .has_injected_bug(InjectedCleanupBug::FollowerExpires);
+        let decides =
+            self.raft.role() == Role::Leader || self.raft.has_planted_bug(Mutant::FollowerExpires);
         let following = self.plan_retention_to_match_leader(now, policy, committed);
         let is_following = following.is_some();
         let plan = following.or_else(|| match policy.cleanup {
@@ -529,16 +513,11 @@ impl Replica {
         let (end, policy) = order.filter(|(end, _)| *end > start)?;
         self.cleaner.uncompacted_since = None;
         let plan = self.new_snapshot_plan(policy, end, now.wall_ms);
-        Some(
-            if self
-                .cleaner
-                .has_injected_bug(InjectedCleanupBug::DeletionsExpireAlone)
-            {
-                plan
-            } else {
-                plan.with_tombstone_removal_limit(tombstones_end)
-            },
-        )
+        Some(if self.raft.has_planted_bug(Mutant::DeletionsExpireAlone) {
+            plan
+        } else {
+            plan.with_tombstone_removal_limit(tombstones_end)
+        })
     }
 
     fn plan_retention(
@@ -548,8 +527,7 @@ impl Replica {
         committed: Offset,
     ) -> Option<SnapshotPlan> {
         let mut clock = self.check_clock_skew(now);
-        if self.raft.role() != Role::Leader {
-            // Reachable only with the `FollowerExpires` mutant.
+        if self.raft.has_planted_bug(Mutant::FollowerExpires) && self.raft.role() != Role::Leader {
             clock = ClockSkewCheck::Agreed(now.wall_ms);
         } else if !self.is_caught_up(now) || now.instant < self.cleaner.retention_paused_until {
             return None;
@@ -601,10 +579,7 @@ impl Replica {
         let leaders_start = self.raft.leader_log_start();
         let end = match self.cleanup_progress() {
             _ if self.raft.role() == Role::Leader => self.cleaner.leader_earliest_offset,
-            _ if self
-                .cleaner
-                .has_injected_bug(InjectedCleanupBug::FollowerExpires) =>
-            {
+            _ if self.raft.has_planted_bug(Mutant::FollowerExpires) => {
                 return None;
             }
             Some(told) => told.earliest,

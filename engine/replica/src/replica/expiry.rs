@@ -9,7 +9,6 @@
 //! later write of its key, and a renewal is refused once such a write or tombstone is appended.
 
 use super::Replica;
-use super::cleanup_mutant::InjectedCleanupBug;
 use crate::key_index::KeyIndex;
 use crate::now::Now;
 use quorate_format::{BatchBuilder, ConditionSupport, EXPIRY_OFF_MESSAGE, NewRecord};
@@ -85,12 +84,6 @@ impl Replica {
     fn checked_key_index(&mut self) -> &mut KeyIndex {
         let index = self.derived.key_indexer.index.as_mut();
         index.expect("the clock was read with an index")
-    }
-
-    /// Returns whether the mutant `DeposedLeaderRenews` is injected.
-    pub(crate) fn renews_without_confirmation(&self) -> bool {
-        self.cleaner
-            .has_injected_bug(InjectedCleanupBug::DeposedLeaderRenews)
     }
 
     /// Returns whether the next batch of tombstones waits for the commit of the previous one.

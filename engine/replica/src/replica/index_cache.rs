@@ -12,7 +12,6 @@
 //! the log.
 
 use super::Replica;
-use super::cleanup_mutant::InjectedCleanupBug;
 use crate::key_index::KeyIndex;
 use crate::key_index::saved::IndexEncoder;
 use crate::now::Now;
@@ -21,7 +20,7 @@ use crate::work::key_index_file::{
     KeyIndexFileOutcome, KeyIndexFileStep, KeyIndexFileTask, OutcomeSlot,
 };
 use crate::work::snapshot_tasks::{FileOperation, Piece, SnapshotTask};
-use quorate_raft::{Generation, Instant, Offset, RestoreGapState};
+use quorate_raft::{Generation, Instant, Mutant, Offset, RestoreGapState};
 use quorate_storage::{
     FingerprintReads, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope,
 };
@@ -169,11 +168,6 @@ impl Replica {
         })
     }
 
-    fn trusts_stale_key_index(&self) -> bool {
-        self.cleaner
-            .has_injected_bug(InjectedCleanupBug::StaleKeyIndexTrusted)
-    }
-
     fn start_key_index_load(&mut self) {
         // The end of a truncation wakes the loop.
         if !self.may_read_segment_files() {
@@ -184,7 +178,7 @@ impl Replica {
             return;
         };
         let reads = self.plan_fingerprint_reads(file.scope.end_offset);
-        let step = if self.trusts_stale_key_index() {
+        let step = if self.raft.has_planted_bug(Mutant::StaleKeyIndexTrusted) {
             KeyIndexFileStep::Load(file, None)
         } else if file.scope.history_id != self.raft.history_id() {
             return self.reject_key_index_file(&KeyIndexFileError::OtherHistory);
@@ -213,12 +207,15 @@ impl Replica {
         let Some(file) = self.index_cache.file.filter(|_| is_wanted) else {
             return;
         };
-        let is_mutant = self.trusts_stale_key_index();
+
         let indexer = &mut self.derived.key_indexer;
         match loaded {
             Err(error) => self.reject_key_index_file(&error),
             // Retention has removed keys without a tombstone.
-            Ok(_) if file.scope.start_offset != indexer.index_start_offset && !is_mutant => {
+            Ok(_)
+                if file.scope.start_offset != indexer.index_start_offset
+                    && !self.raft.has_planted_bug(Mutant::StaleKeyIndexTrusted) =>
+            {
                 self.reject_key_index_file(&KeyIndexFileError::OtherRecords);
             }
             Ok(index) => {
@@ -229,7 +226,7 @@ impl Replica {
                 );
                 indexer.adopt_saved_index(*index);
                 self.index_cache.load_count += 1;
-                if is_mutant {
+                if self.raft.has_planted_bug(Mutant::StaleKeyIndexTrusted) {
                     indexer.tombstones_needed_from = Offset(i64::MAX);
                 }
             }

@@ -5,8 +5,7 @@
 //! another.
 
 use super::Replica;
-use super::cleanup_mutant::InjectedCleanupBug;
-use quorate_raft::{Offset, Role};
+use quorate_raft::{Mutant, Offset, Role};
 
 impl Replica {
     /// Returns the end of the committed data records, as reported by ListOffsets, if it is known.
@@ -22,8 +21,9 @@ impl Replica {
     /// Returns the high watermark to show to consumers. It excludes trailing control records,
     /// except while the derived state is being rebuilt.
     pub(crate) fn consumer_high_watermark(&self) -> Option<Offset> {
-        let bug = InjectedCleanupBug::ReplicaServesUncommitted;
-        if self.cleaner.has_injected_bug(bug) && self.raft.role() == Role::Follower {
+        if self.raft.has_planted_bug(Mutant::ReplicaServesUncommitted)
+            && self.raft.role() == Role::Follower
+        {
             return Some(self.raft.log_end_offset());
         }
         self.latest_offset().or(self.raft.high_watermark())

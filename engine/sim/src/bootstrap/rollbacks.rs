@@ -12,7 +12,7 @@ use crate::trace::Trace;
 use crate::world::queue::{MS, S};
 use crate::world::setup::{NodeConfig, empty_disk, log_dir, node_index_to_id};
 use bytes::Bytes;
-use quorate_raft::{Guard, Offset, Raft, Role};
+use quorate_raft::{Offset, Raft, Role};
 use quorate_replica::replica::CommittedRead;
 use quorate_storage::Disk;
 
@@ -21,14 +21,13 @@ const HOSTS: [usize; 3] = [0, 1, 2];
 /// Runs the scenario. No record that is committed after the rollback may be lost, and the voters
 /// that have those records must keep committing.
 pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Result<(), Violation> {
-    run_rollback(&mut BootstrapSim::new(scenario.clone(), rng, trace), false)
+    run_rollback(&mut BootstrapSim::new(scenario.clone(), rng, trace))
 }
 
-fn run_rollback(site: &mut BootstrapSim<'_>, ignores_rollbacks: bool) -> Result<(), Violation> {
+fn run_rollback(site: &mut BootstrapSim<'_>) -> Result<(), Violation> {
     for host in HOSTS {
         let node_config = NodeConfig::new(&site.scenario, node_index_to_id(host), 0);
         site.add_host(0, node_config, empty_disk());
-        site.hosts[host].node.disabled_guard = ignores_rollbacks.then_some(Guard::Rollback);
         site.start_host_after_random_delay(host, S);
     }
     site.await_commit(&HOSTS)?;
@@ -146,6 +145,7 @@ fn check_committed_logs_have_batch(
 mod tests {
     use super::*;
     use crate::bootstrap::three_voter_scenario;
+    use crate::mutant::Mutant;
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
     #[test]
@@ -153,10 +153,13 @@ mod tests {
         let loses_records = |seed| {
             let rng = &mut Rng::new(seed);
             let trace = &mut Trace::new(false);
-            let scenario = three_voter_scenario(&Scenario::of(seed), rng);
+            let scenario = Scenario {
+                mutant: Some(Mutant::RollbackIgnored),
+                ..three_voter_scenario(&Scenario::of(seed), rng)
+            };
             let site = &mut BootstrapSim::new(scenario, rng, trace);
             // Such a node may also fail, when it truncates its log inside a batch.
-            let result = catch_unwind(AssertUnwindSafe(|| run_rollback(site, true)));
+            let result = catch_unwind(AssertUnwindSafe(|| run_rollback(site)));
             matches!(result, Ok(Err(Violation::CommitsWithout { .. })))
         };
         assert!((0..300).any(loses_records));

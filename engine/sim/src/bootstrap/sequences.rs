@@ -30,10 +30,10 @@ pub use action::Sequence;
 pub use cases::Case;
 pub use outcome::{Finding, Outcome};
 pub use promise::Promise;
-pub use quorate_raft::Guard;
 
 use super::site::BootstrapSim;
 use crate::checkers::Violation;
+use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
 use crate::trace::{EventSource, Trace};
@@ -43,12 +43,12 @@ use quorate_format::crc32c;
 use quorate_state::driver::panic_message;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The guards that can be disabled as mutants.
-pub const MUTANTS: [Guard; 4] = [
-    Guard::Rollback,
-    Guard::Unlisted,
-    Guard::Outgrown,
-    Guard::Misdirected,
+/// The planted bugs that sequences detect, each with the name of the guard that it disables.
+pub const MUTANTS: [(&str, Mutant); 4] = [
+    ("rollback", Mutant::RollbackIgnored),
+    ("unlisted", Mutant::UnlistedQuorumHeard),
+    ("outgrown", Mutant::OutgrownVoterLeads),
+    ("misdirected", Mutant::MisdirectedVoterHeard),
 ];
 
 /// The settings of a run that are not part of its sequence.
@@ -56,8 +56,8 @@ pub const MUTANTS: [Guard; 4] = [
 pub struct Options {
     /// The seed, which determines the order of the messages together with the sequence.
     pub seed: u64,
-    /// The guard that an injected bug disables on all nodes.
-    pub mutant: Option<Guard>,
+    /// The bug that is planted in all nodes, if any.
+    pub mutant: Option<Mutant>,
     /// Whether to print the events.
     pub prints_trace: bool,
 }
@@ -80,9 +80,13 @@ fn try_run(sequence: &Sequence, options: Options) -> Result<Outcome, Violation> 
     let rng =
         &mut Rng::new(options.seed << 32 | u64::from(crc32c(sequence.to_string().as_bytes())));
     let trace = &mut Trace::new(options.prints_trace);
-    let mut site = BootstrapSim::new(quiet_scenario(), rng, trace);
+    let scenario = Scenario {
+        mutant: options.mutant,
+        ..quiet_scenario()
+    };
+    let mut site = BootstrapSim::new(scenario, rng, trace);
     site.runs_applications = true;
-    let mut deployment = Deployment::start(site, sequence.voters, options.mutant)?;
+    let mut deployment = Deployment::start(site, sequence.voters)?;
     let mut outcome = Outcome::default();
     for action in &sequence.actions {
         let site = &deployment.site;

@@ -109,12 +109,12 @@ impl World {
             producer.producer_epoch,
             producer.next_sequence,
         );
-        let produced = match self.scenario.mutant {
+        let produced = if self.scenario.has_planted_bug(Mutant::SequencesIgnored) {
             // Omitting the sequence numbers has the same effect as a leader that ignores them.
-            Some(Mutant::SequencesIgnored) => self.batch_generator.next(client, timestamp),
-            _ => self
-                .batch_generator
-                .next_numbered(client, timestamp, numbers),
+            self.batch_generator.next(client, timestamp)
+        } else {
+            self.batch_generator
+                .next_numbered(client, timestamp, numbers)
         };
         let count = i32::try_from(produced.records).expect("few records");
         producer.next_sequence = sequence_after(producer.next_sequence, count);

@@ -103,7 +103,7 @@ impl World {
         if writer.pending_write.is_none() {
             writer.producer_epoch += 1;
             let producer = (FIRST_PRODUCER_ID + number as i64, writer.producer_epoch);
-            let is_checked = self.scenario.mutant != Some(Mutant::ConditionsIgnored);
+            let is_checked = !self.scenario.has_planted_bug(Mutant::ConditionsIgnored);
             let produced = self.batch_generator.next_conditional(
                 self.placeholder_client_index(),
                 self.wall_ms(),

@@ -16,7 +16,6 @@ use crate::world::{Event, World};
 use bytes::Bytes;
 use quorate_format::batches;
 use quorate_raft::Offset;
-use quorate_replica::replica::InjectedCleanupBug;
 
 /// The request timeout after which a reader tries another node.
 const REQUEST_TIMEOUT: Nanos = 800 * MS;
@@ -30,16 +29,6 @@ impl World {
     pub(crate) fn accepts_replicas(&self, reader: usize) -> bool {
         // Other choices depend on the seed's lowest bits, and must not be tied to this one.
         (self.scenario.seed / 3 + reader as u64).is_multiple_of(2)
-    }
-
-    /// Applies the mutant `ReplicaServesUncommitted`, if the run has it, to a started node.
-    pub(crate) fn inject_replica_read_bug(&mut self, node: usize) {
-        if self.mode.replicas_serve_uncommitted
-            && let Some(running) = &mut self.nodes[node].running_state
-        {
-            let replica = &mut running.member.replica;
-            replica.inject_cleanup_bug(InjectedCleanupBug::ReplicaServesUncommitted);
-        }
     }
 
     pub(crate) fn start_readers(&mut self) {

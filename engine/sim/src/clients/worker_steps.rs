@@ -16,7 +16,7 @@ use crate::clients::fleet::{WORKER_CLIENT_LOOP, Worker, WorkerRequest};
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::clients::workload::Produced;
 use crate::faults::plan::Phase;
-use crate::holds::{RunMode, WriteGroupHoldMode};
+use crate::mutant::Mutant;
 use crate::world::node::{Input, RunningNode};
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::service::{FETCH_VERSION, fetch_request};
@@ -25,7 +25,6 @@ use crate::world::{Event, World};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, Condition, NewRecord, TTL_HEADER};
 use quorate_raft::{ErrorCode, Offset, Role};
-use quorate_replica::replica::InjectedCleanupBug;
 use quorate_wire::fetch::FetchPartitionResponse;
 use quorate_wire::produce::ProducePartitionResponse;
 use quorate_wire::renewal::{RenewalRequest, RenewedKey};
@@ -48,12 +47,10 @@ pub(crate) const LAST_EXPIRY_DURATION_MAX: Nanos = 2 * (TTL_MS_MAX * MS + EXPIRY
 impl World {
     /// Starts the workers in three quarters of the runs with Kafka clients.
     pub(crate) fn start_workers(&mut self) {
-        // The seeds that detect the other mutants were chosen without workers.
-        let usual = RunMode {
-            renews_unconfirmed: self.mode.renews_unconfirmed,
-            ..WriteGroupHoldMode::On.into()
-        };
-        let is_usual = self.mode == usual && self.scenario.mutant.is_none();
+        // Only one planted bug concerns the workers.
+        let mutant = self.scenario.mutant;
+        let is_usual =
+            self.holds_write_groups() && matches!(mutant, None | Some(Mutant::DeposedLeaderRenews));
         let rng = &mut self.fleet.rng;
         if !is_usual || self.application.is_some() || rng.chance(250) {
             return;
@@ -62,16 +59,6 @@ impl World {
         for worker in 0..WORKER_COUNT {
             self.fleet.workers.push(Worker::default());
             self.event_queue.push(rng.below(S), Event::Worker(worker));
-        }
-    }
-
-    /// Applies the mutant `DeposedLeaderRenews`, if the run has it, to a node that has started.
-    pub(crate) fn inject_renewal_bug(&mut self, node: usize) {
-        if self.mode.renews_unconfirmed
-            && let Some(running) = &mut self.nodes[node].running_state
-        {
-            let replica = &mut running.member.replica;
-            replica.inject_cleanup_bug(InjectedCleanupBug::DeposedLeaderRenews);
         }
     }
 
@@ -453,12 +440,12 @@ impl World {
                          commit in epoch {committed_epoch}"
                     )));
                 }
-                self.extra_stats.renewals += 1;
-                self.extra_stats.renewals_under_later_leader += u64::from(epoch > value.epoch);
+                self.stats.renewals += 1;
+                self.stats.renewals_under_later_leader += u64::from(epoch > value.epoch);
                 expiries.on_renewed(value.offset, sent_at, was_replaced)?;
                 continue;
             }
-            self.extra_stats.refused_renewals += 1;
+            self.stats.refused_renewals += 1;
             let owned = &mut self.fleet.workers[worker].owned;
             owned.retain(|_, offset| *offset != value.offset);
             if value.offset >= self.checkers.retention_checker.removable() {

@@ -114,7 +114,7 @@ impl World {
             let running = self.nodes[other].running_state.as_ref()?;
             let plan = running.member.replica.plan_repair_read(from, READ_BYTES)?;
             let records = plan.run(&self.nodes[other].disk).ok()?;
-            if self.scenario.mutant == Some(Mutant::RepairedUncommitted) {
+            if self.scenario.has_planted_bug(Mutant::RepairedUncommitted) {
                 self.forge_uncommitted_repair_batch(other, &records)
                     .or(Some(records))
             } else {

@@ -26,8 +26,7 @@ impl World {
     /// Gives random nodes their defects, and returns for how long the quorum should run with them
     /// before its leader fails. Returns `None` if the run has no such defects or has them already.
     pub(crate) fn begin_slow_parts(&mut self) -> Option<Nanos> {
-        // The seeds that detect the mutants were chosen without slow parts.
-        let is_wanted = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
+        let is_wanted = self.scenario.is_full_run() && !self.scenario.faults.is_empty();
         if !is_wanted || self.has_slow_parts {
             return None;
         }

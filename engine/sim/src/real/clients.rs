@@ -7,8 +7,7 @@
 use super::verifier::Verifier;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, NodeId, Offset};
-use quorate_sim::checkers::Violation;
-use quorate_sim::{Batches, Produced, Rng};
+use quorate_sim::internal::{Batches, Produced, Rng, Violation};
 use quorate_storage::sequence_after;
 use quorate_testbed::TOPIC;
 use quorate_wire::fetch::{FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic};

@@ -1,7 +1,7 @@
 //! Reads, copies and rolls back the logs of stopped voters.
 
 use quorate_raft::NodeId;
-use quorate_sim::checkers::{LogCopy, Violation, entries_in};
+use quorate_sim::internal::{LogCopy, Violation, entries_in};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -3,8 +3,7 @@
 use super::disks::{copy_log, read_log, roll_back_log};
 use super::verifier::Verifier;
 use quorate_raft::NodeId;
-use quorate_sim::checkers::{LogCopy, Violation};
-use quorate_sim::{Fault, Planned, Rng};
+use quorate_sim::internal::{Fault, LogCopy, Planned, Rng, Violation};
 use quorate_testbed::{Voters, Way};
 use rustix::process::Signal;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,11 +5,10 @@
 
 use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode, Instant, NodeId, Offset};
-use quorate_sim::checkers::{
+use quorate_sim::internal::{
     Acknowledged, Committed, Contents, DurableLog, Entry, History, Leaders, Leaderships, LogCopy,
-    OpId, Violation, Votes, entries_of,
+    MS, Nanos, OpId, Produced, Violation, Votes, entries_of,
 };
-use quorate_sim::{MS, Nanos, Produced};
 use quorate_storage::{FileDisk, read_quorum_state};
 use quorate_testbed::Witness;
 use quorate_wire::fetch::FetchPartitionResponse;

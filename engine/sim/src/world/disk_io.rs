@@ -105,8 +105,7 @@ impl World {
             return self.start_background_task(node, running);
         }
         self.wait_for_space(running);
-        // The seeds that detect the mutants were chosen with zero-filling always on.
-        if self.scenario.mutant.is_none() {
+        if self.scenario.is_full_run() {
             let choice = (self.now / ZERO_FILL_MODE_DURATION) as usize + node;
             running
                 .log_writer
@@ -191,7 +190,7 @@ impl World {
         }
         // This mutant is detectable only if persisting a vote is slow.
         let has_slow_votes =
-            self.scenario.has_slow_votes || self.scenario.mutant == Some(Mutant::SlowVotesIgnored);
+            self.scenario.has_slow_votes || self.scenario.has_planted_bug(Mutant::SlowVotesIgnored);
         if matches!(next, Some(BackgroundTask::PersistElection { .. })) && has_slow_votes {
             // In some runs, the three writes of an election always outlast the election timeout.
             let (least, most) = if self.scenario.seed.is_multiple_of(5) {
@@ -327,7 +326,7 @@ impl World {
     }
 
     fn flush(&mut self, node: usize, io: &GroupIo<SimDisk>) -> Result<io::Result<()>, Violation> {
-        let is_skipped = self.scenario.mutant == Some(Mutant::FlushSkipped);
+        let is_skipped = self.scenario.has_planted_bug(Mutant::FlushSkipped);
         let result = if is_skipped {
             Ok(())
         } else {
@@ -459,7 +458,7 @@ impl World {
                 election,
                 are_voters_logged,
             } => {
-                let result = if self.scenario.mutant == Some(Mutant::VoteNotPersisted) {
+                let result = if self.scenario.has_planted_bug(Mutant::VoteNotPersisted) {
                     Ok(())
                 } else if are_voters_logged {
                     write_quorum_state_without_voters(disk, &log_dir(), &election)
@@ -507,7 +506,7 @@ impl World {
         if base != end {
             return Ok(());
         }
-        if self.scenario.mutant == Some(Mutant::CutWithoutZeroing) {
+        if self.scenario.has_planted_bug(Mutant::CutWithoutZeroing) {
             fill_segment_with_stale_data(disk, before, &path);
         }
         if disk

@@ -5,7 +5,6 @@
 //! removes its repetitions, so a failing run can still be minimized.
 
 use crate::faults::plan::{Fault, Phase, Planned};
-use crate::holds::WriteGroupHoldMode;
 use crate::world::node::RunningNode;
 use crate::world::{Event, World};
 use quorate_raft::Instant;
@@ -24,17 +23,17 @@ const FAULT_DURING_HOLD_PER_MILLE: u64 = 50;
 const FAULTS_DURING_HOLDS_MAX: u64 = 2;
 
 impl World {
-    /// Applies the run's [`WriteGroupHoldMode`] to a node that has just started.
+    /// Returns whether the leaders of this run hold write groups.
+    pub(crate) fn holds_write_groups(&self) -> bool {
+        self.scenario.holds_write_groups && self.scenario.is_full_run()
+    }
+
+    /// Enables the hold on a node that has just started, if the run has holds.
     pub(crate) fn configure_write_group_hold(&mut self, node: usize) {
-        let running = self.nodes[node]
-            .running_state
-            .as_mut()
-            .expect("it has started");
-        if self.mode.group_hold != WriteGroupHoldMode::Off {
+        if self.holds_write_groups()
+            && let Some(running) = &mut self.nodes[node].running_state
+        {
             running.member.enable_write_group_hold();
-        }
-        if self.mode.group_hold == WriteGroupHoldMode::NeverEnds {
-            running.member.inject_endless_hold_bug();
         }
     }
 
@@ -55,13 +54,13 @@ impl World {
             (None, Some(_)) => {
                 self.trace
                     .record_event(self.now, node, "holds its group", 0, 0);
-                self.extra_stats.holds_started += 1;
+                self.stats.holds_started += 1;
                 self.maybe_inject_fault_during_hold();
             }
             (Some(deadline), None) => {
                 self.trace
                     .record_event(self.now, node, "ends its hold", 0, 0);
-                self.extra_stats.holds_timed_out +=
+                self.stats.holds_timed_out +=
                     u64::from(self.nodes[node].instant_to_sim_time(deadline) <= self.now);
             }
             _ => {}
@@ -70,7 +69,7 @@ impl World {
 
     fn maybe_inject_fault_during_hold(&mut self) {
         if self.phase != Phase::Faults
-            || self.extra_stats.faults_during_hold >= FAULTS_DURING_HOLDS_MAX
+            || self.stats.faults_during_hold >= FAULTS_DURING_HOLDS_MAX
             || !self.rng.chance(FAULT_DURING_HOLD_PER_MILLE)
         {
             return;

@@ -84,12 +84,11 @@ impl World {
         self.measure_speed_if_due(node, running);
         self.run_state_machine_agent(node, running)?;
         // These scenarios model a pipeline depth that adapts to the round-trip time.
-        if self.scenario.fetch_pipeline_depth == 2 && self.scenario.mutant.is_none() {
+        if self.scenario.fetch_pipeline_depth == 2 && self.scenario.is_full_run() {
             let round_trip_us = [100, 1_000, 3_000, 900][(self.now / (300 * MS) % 4) as usize];
             running.member.replica.on_round_trip(round_trip_us);
         }
-        // The seeds that detect the mutants were chosen with full iterations.
-        if self.scenario.mutant.is_some() {
+        if !self.scenario.is_full_run() {
             running.member.replica.request_full_iteration();
         }
         if running.member.may_hold_writes() {
@@ -108,7 +107,7 @@ impl World {
                 .push_back(BackgroundTask::WriteHistory(write));
         }
         // A mutant must be detected by the checkers, not by internal assertions.
-        if self.scenario.mutant.is_none() {
+        if self.scenario.is_full_run() {
             running.member.replica.raft().check_invariants();
             let is_clone = running.member.replica.raft().clone_evidence().is_some();
             assert!(
@@ -448,7 +447,7 @@ impl World {
                 running
                     .background_thread
                     .persist_election(seq, election, are_logged);
-                if self.scenario.mutant == Some(Mutant::VoteBeforeFlush) {
+                if self.scenario.has_planted_bug(Mutant::VoteBeforeFlush) {
                     let result = Ok(());
                     running.inbox.push_back(Input::Persisted { seq, result });
                 }

@@ -9,7 +9,6 @@ use crate::faults::plan::Phase;
 use crate::world::World;
 use crate::world::node::RunningNode;
 use crate::world::setup::log_dir;
-use quorate_replica::replica::InjectedCleanupBug;
 use quorate_storage::KEY_INDEX_FILE_NAME;
 
 /// The probability, per mille, that a start finds a file that the node did not leave behind.
@@ -39,16 +38,6 @@ impl World {
         disk.edit(&path, |content| *content = other);
         self.trace
             .record_event(self.now, node, "gets another saved key index", 0, 0);
-    }
-
-    /// Applies the mutant `StaleKeyIndexTrusted`, if the run has it, to a node that has started.
-    pub(crate) fn inject_key_index_bug(&mut self, node: usize) {
-        if self.mode.trusts_stale_key_index
-            && let Some(running) = &mut self.nodes[node].running_state
-        {
-            let replica = &mut running.member.replica;
-            replica.inject_cleanup_bug(InjectedCleanupBug::StaleKeyIndexTrusted);
-        }
     }
 
     /// Compares a loaded index with the committed log, as soon as the index has caught up.

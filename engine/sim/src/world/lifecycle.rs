@@ -70,9 +70,6 @@ impl World {
                 );
                 self.stats.starts += 1;
                 self.configure_write_group_hold(node);
-                self.inject_key_index_bug(node);
-                self.inject_replica_read_bug(node);
-                self.inject_renewal_bug(node);
                 self.start_state_machine(node);
                 if node < self.scenario.voters || self.voter_sets.has_voters_in_log {
                     self.suspend_lease_checks();

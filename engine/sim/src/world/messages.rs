@@ -198,7 +198,7 @@ impl World {
         records: &[Bytes],
         stamp: Option<SenderMetadata>,
     ) -> Result<(), Violation> {
-        if self.scenario.mutant == Some(Mutant::WrongDivergingEpoch)
+        if self.scenario.has_planted_bug(Mutant::WrongDivergingEpoch)
             && let Response::Fetch(answer) = &mut response
             && let Some(diverging) = &mut answer.diverging
         {

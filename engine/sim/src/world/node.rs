@@ -20,9 +20,9 @@ use crate::world::setup::{
 use crate::world::speed_message::SpeedMessage;
 use bytes::Bytes;
 use quorate_raft::{
-    DirectoryId, ElectionSeq, ElectionState, Endpoint, Guard, HistoryWrite, Holder, Instant,
-    Introduction, LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId,
-    SenderMetadata, StoredState, VotersRecord, new_process_start_id,
+    DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
+    LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, SenderMetadata,
+    StoredState, VotersRecord, new_process_start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
@@ -98,12 +98,6 @@ pub(crate) struct Node {
     pub(crate) replacement_disk_count: u8,
     /// The highest log version that the node can read, if it runs an older release.
     pub(crate) emulated_log_version: Option<u8>,
-    /// The identity guard that an injected bug disables, if any.
-    pub(crate) disabled_guard: Option<Guard>,
-    /// Whether to inject the bug that the node, as a candidate, does not wait for slow votes.
-    pub(crate) is_impatient_candidate: bool,
-    /// Whether to inject the bug that the node, as the leader, yields to any faster voter at once.
-    pub(crate) is_flapping_leader: bool,
     /// Whether the node probes the other voters. The bootstrap scenarios carry no probes.
     pub(crate) measures_speed: bool,
     /// The address that the node listens on.
@@ -393,9 +387,6 @@ impl Node {
             advertises_wrong_address: false,
             outage: None,
             emulated_log_version: None,
-            disabled_guard: None,
-            is_impatient_candidate: false,
-            is_flapping_leader: false,
             measures_speed: false,
             refuses_connections_until: 0,
             replacement_disk_count: 0,
@@ -495,9 +486,9 @@ impl Node {
         let config = raft_config(scenario, &self.node_config, seed);
         let own = config.local;
         let mut outputs = Outputs::new();
-        let is_mistaken = scenario.mutant == Some(Mutant::RestartedLeaderKeepsEpoch)
+        let stands_again = scenario.has_planted_bug(Mutant::RestartedLeaderKeepsEpoch)
             && election.leader_id == Some(self.id);
-        let known = if is_mistaken {
+        let known = if stands_again {
             ElectionState {
                 epoch: election.epoch,
                 leader_id: None,
@@ -540,8 +531,7 @@ impl Node {
             Err(error) => return Err(self.classify_start_error(&error)),
         };
         let mut process = node_config.process_identity(new_process_start_id(disk_id, seed));
-        // The seeds that detect the mutants were chosen without these features.
-        let is_current = self.emulated_log_version.is_none() && scenario.mutant.is_none();
+        let is_current = self.emulated_log_version.is_none() && scenario.is_full_run();
         let checksums = is_current
             .then(|| quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs));
         let mut state = StoredState {
@@ -572,21 +562,10 @@ impl Node {
         state.process_identities = (!scenario.ignores_process_ids()).then_some((process, holders));
         let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
         let mut raft = Raft::open(config, state, store, now.instant, &mut outputs);
-        if is_mistaken {
+        if stands_again {
             raft.stand_again(now.instant, &mut outputs);
         }
-        if let Some(mutant) = scenario.mutant.and_then(Mutant::as_raft_mutant) {
-            raft.mutate(mutant);
-        }
-        if let Some(guard) = self.disabled_guard {
-            raft.disable_guard(guard);
-        }
-        if self.is_impatient_candidate {
-            raft.make_candidate_impatient();
-        }
-        if self.is_flapping_leader {
-            raft.make_leader_flap();
-        }
+        raft.plant_bug(scenario.mutant);
         if is_current && self.measures_speed {
             raft.start_measuring_speed(now.instant, true);
         }
@@ -603,18 +582,13 @@ impl Node {
             listener: CONTROLLER_LISTENER_NAME.to_owned(),
             producer_limits: limits,
             snapshot_interval_bytes: scenario.snapshot_interval,
-            // The seeds that detect the other mutants were chosen without saves.
             key_index_save_bytes_min: scenario
-                .mutant
-                .is_none()
+                .is_full_run()
                 .then_some(scenario.snapshot_interval / 2),
             key_hash_secret: Some((seed, !seed)),
             ..ReplicaOptions::default()
         };
         let mut replica = Replica::start(raft, outputs, stored, options, now);
-        if let Some(mutant) = scenario.mutant.and_then(Mutant::as_cleanup_mutant) {
-            replica.inject_cleanup_bug(mutant);
-        }
         let access_control = scenario
             .uses_access_control()
             .then(|| AccessControl::new(self.id));

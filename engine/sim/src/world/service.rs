@@ -147,12 +147,12 @@ impl World {
         let Some(asked) = running.pending_produces.get(&op).copied() else {
             return Ok(());
         };
-        let base = match self.scenario.mutant {
-            Some(Mutant::AcknowledgedTooEarly) if is_appended => Some(end),
-            Some(Mutant::DuplicateBeforeCommit) if !is_appended => {
-                log.offset_of(asked.content_hash)
-            }
-            _ => None,
+        let base = if self.scenario.has_planted_bug(Mutant::AcknowledgedTooEarly) && is_appended {
+            Some(end)
+        } else if self.scenario.has_planted_bug(Mutant::DuplicateBeforeCommit) && !is_appended {
+            log.offset_of(asked.content_hash)
+        } else {
+            None
         };
         if base.is_none() {
             return Ok(());
@@ -169,7 +169,7 @@ impl World {
         (reader_index, request_id): (usize, u64),
         fetch_offset: Offset,
     ) -> Result<(), Violation> {
-        if self.scenario.mutant == Some(Mutant::UncommittedShown)
+        if self.scenario.has_planted_bug(Mutant::UncommittedShown)
             && running.member.replica.raft().role() == Role::Leader
             && let Some(last) = self.checkers.durability_by_node[node]
                 .appended()

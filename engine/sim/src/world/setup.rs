@@ -261,9 +261,10 @@ pub(crate) fn raft_config(scenario: &Scenario, node_config: &NodeConfig, seed: u
         retry_backoff_max_ms: scenario.election_timeout_ms,
         fetch_max_wait_ms: i32::try_from(scenario.election_timeout_ms / 2).unwrap_or(500),
         fetch_max_bytes: scenario.fetch_max_bytes,
-        fetch_pipeline_depth: match scenario.mutant {
-            Some(mutant) if mutant.needs_pipeline() => 4,
-            _ => scenario.fetch_pipeline_depth,
+        fetch_pipeline_depth: if scenario.mutant_needs_pipeline() {
+            4
+        } else {
+            scenario.fetch_pipeline_depth
         },
         fetch_hw_linger_ms: scenario.fetch_hw_linger_ms,
         response_rate_min: TRANSFER_BYTES_PER_S_MIN,

@@ -2,7 +2,6 @@
 //! against the committed log.
 
 use crate::checkers::{States, Violation};
-use crate::mutant::Mutant;
 use crate::world::World;
 use crate::world::clocks::true_wall_ms;
 use crate::world::node::Input;
@@ -30,16 +29,14 @@ impl World {
         node: usize,
         mut task: SnapshotTask,
     ) -> Result<Input, Violation> {
-        if let SnapshotTask::Make { plan, .. } = &mut task
-            && let Some(mutant) = self.scenario.mutant.and_then(Mutant::as_snapshot_mutant)
-        {
-            plan.make_mistake(mutant);
+        if let SnapshotTask::Make { plan, .. } = &mut task {
+            plan.plant_bug(self.scenario.mutant);
         }
         let is_made = matches!(task, SnapshotTask::Make { .. });
         let made_ms = true_wall_ms(self.now);
         let disk = &self.nodes[node].disk;
         // A state machine's save callback can run only once.
-        let can_repeat = self.application.is_none() && self.scenario.mutant.is_none();
+        let can_repeat = self.application.is_none() && self.scenario.is_full_run();
         let again = match &task {
             SnapshotTask::Make { plan, .. } if can_repeat => Some(plan.clone()),
             _ => None,

@@ -3,11 +3,9 @@
 mod sequences;
 mod users;
 
-use quorate_sim::checkers::Violation;
-use quorate_sim::{
-    COMMITS_PER_S_MIN, Cut, ExtraStats, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, RunMode,
-    S, Scenario, Stats, WriteGroupHoldMode, run, run_with_group_hold_mode,
-    run_with_lasting_defects, shrink,
+use quorate_sim::internal::{
+    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, MUTANTS, Mutant, S, Scenario,
+    Stats, Violation, run, run_with_lasting_defects, shrink,
 };
 
 /// The minimum number of seeds, kept small to bound the test time. To run more, use
@@ -20,13 +18,11 @@ const SEEDS_MAX: u64 = 80;
 #[test]
 fn seeds_reach_their_coverage_goals_without_violations() {
     let mut totals = Stats::default();
-    let mut all_extras = ExtraStats::default();
     for seed in 0..SEEDS_MAX {
-        if seed >= SEEDS && has_all_extra_events(&all_extras) && zero_counters(&totals).is_empty() {
+        if seed >= SEEDS && zero_counters(&totals).is_empty() {
             break;
         }
-        let (outcome, extras) =
-            run_with_group_hold_mode(Scenario::of(seed), WriteGroupHoldMode::On, false);
+        let outcome = run(Scenario::of(seed), false);
         if let Some(violation) = outcome.violation {
             panic!("cargo run --release -p quorate-sim -- --seed {seed} --trace: {violation}");
         }
@@ -48,27 +44,25 @@ fn seeds_reach_their_coverage_goals_without_violations() {
             "seed {seed}: {stats}"
         );
         totals += stats;
-        all_extras += extras;
     }
-    println!("{totals}, {all_extras}");
+    println!("{totals}");
     assert!(
-        (1..all_extras.holds_started).contains(&all_extras.holds_timed_out),
-        "{all_extras}"
+        (1..totals.holds_started).contains(&totals.holds_timed_out),
+        "{totals}"
     );
-    assert!(has_all_extra_events(&all_extras), "{all_extras}");
     assert_eq!(zero_counters(&totals), [""; 0], "{totals}");
 }
 
-fn has_all_extra_events(totals: &ExtraStats) -> bool {
-    let counts = [
-        totals.faults_during_hold,
-        totals.expired_keys,
-        totals.renewals_under_later_leader,
-        totals.refused_renewals,
-        totals.takeovers,
-        totals.headers_before_switch,
-    ];
-    !counts.contains(&0)
+/// Returns the violation in the run of `seed` with `mutant` planted, if there is one.
+fn violation(seed: u64, mutant: Option<Mutant>) -> Option<Violation> {
+    run(
+        Scenario {
+            mutant,
+            ..Scenario::of(seed)
+        },
+        false,
+    )
+    .violation
 }
 
 /// Returns the labels of the counters that are still zero, except for known rare events.
@@ -149,6 +143,16 @@ const RARE: [Mutant; 6] = [
     Mutant::DeposedFetchCounts,
     Mutant::OtherVotersHeard,
     Mutant::RepairedUncommitted,
+];
+
+/// The mutants that have a test of their own.
+const TESTED_SEPARATELY: [Mutant; 6] = [
+    Mutant::HoldNeverEnds,
+    Mutant::StaleKeyIndexTrusted,
+    Mutant::CandidateImpatient,
+    Mutant::LeaderFlaps,
+    Mutant::ReplicaServesUncommitted,
+    Mutant::DeposedLeaderRenews,
 ];
 
 /// A mutant, the fault that exposes it, and a predicate for the expected violation.
@@ -267,8 +271,12 @@ fn each_mutant_is_detected_by_the_expected_checker_under_its_triggering_fault() 
 
 #[test]
 fn injected_mutants_are_detected() {
-    let is_left_out = |one: &Mutant| RARE.contains(one) || PAIRS.iter().any(|pair| pair.0 == *one);
-    for mutant in Mutant::ALL.into_iter().filter(|one| !is_left_out(one)) {
+    let is_left_out = |one: &Mutant| {
+        RARE.contains(one)
+            || TESTED_SEPARATELY.contains(one)
+            || PAIRS.iter().any(|pair| pair.0 == *one)
+    };
+    for mutant in MUTANTS.into_iter().filter(|one| !is_left_out(one)) {
         assert_found(mutant, 50);
     }
 }
@@ -304,56 +312,35 @@ fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
 
 #[test]
 fn mutant_that_trusts_a_stale_key_index_is_detected_by_a_wrong_key() {
-    let violation = |seed, trusts_stale_key_index| {
-        let mode = RunMode {
-            trusts_stale_key_index,
-            ..WriteGroupHoldMode::On.into()
-        };
-        let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
-        outcome.violation
-    };
-    let found = (0..100).find_map(|seed| Some((seed, violation(seed, true)?)));
+    let mutant = Some(Mutant::StaleKeyIndexTrusted);
+    let found = (0..100).find_map(|seed| Some((seed, violation(seed, mutant)?)));
     let (seed, found) = found.expect("the mutant was not found");
     assert!(
         matches!(found, Violation::WrongKey { .. }),
         "seed {seed}: {found}"
     );
-    assert_eq!(violation(seed, false), None, "seed {seed}");
+    assert_eq!(violation(seed, None), None, "seed {seed}");
 }
 
 #[test]
 fn mutant_whose_replicas_serve_uncommitted_records_is_detected_by_a_reader() {
-    let violation = |seed, replicas_serve_uncommitted| {
-        let mode = RunMode {
-            replicas_serve_uncommitted,
-            ..WriteGroupHoldMode::On.into()
-        };
-        let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
-        outcome.violation
-    };
+    let mutant = Some(Mutant::ReplicaServesUncommitted);
     let is_shown = |seed: &u64| {
-        let found = violation(*seed, true);
+        let found = violation(*seed, mutant);
         matches!(found, Some(Violation::ShownUncommitted { .. }))
     };
     let seed = (0..20).find(is_shown).expect("the mutant was not found");
-    assert_eq!(violation(seed, false), None, "seed {seed}");
+    assert_eq!(violation(seed, None), None, "seed {seed}");
 }
 
 #[test]
 fn mutant_that_renews_on_a_deposed_leader_is_detected_by_a_worker() {
-    let violation = |seed, renews_unconfirmed| {
-        let mode = RunMode {
-            renews_unconfirmed,
-            ..WriteGroupHoldMode::On.into()
-        };
-        let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
-        outcome.violation
-    };
-    let found = (0..10).find_map(|seed| Some((seed, violation(seed, true)?)));
+    let mutant = Some(Mutant::DeposedLeaderRenews);
+    let found = (0..10).find_map(|seed| Some((seed, violation(seed, mutant)?)));
     let (seed, found) = found.expect("the mutant was not found");
     let is_expected = matches!(&found, Violation::State(what) if what.contains("renew"));
     assert!(is_expected, "seed {seed}: {found}");
-    assert_eq!(violation(seed, false), None, "seed {seed}");
+    assert_eq!(violation(seed, None), None, "seed {seed}");
 }
 
 #[test]
@@ -362,53 +349,42 @@ fn mutant_that_does_not_wait_for_slow_votes_is_detected_as_a_commit_stall() {
         faults_until_ms: Some(4_000),
         ..Cut::default()
     };
-    let violation = |seed, has_impatient_candidates| {
-        let mode = RunMode {
-            has_impatient_candidates,
-            ..WriteGroupHoldMode::On.into()
+    let violation = |seed, mutant| {
+        let scenario = Scenario {
+            mutant,
+            ..Scenario::of(seed)
         };
-        let scenario = Scenario::of(seed).cut_to(&short);
-        run_with_group_hold_mode(scenario, mode, false).0.violation
+        run(scenario.cut_to(&short), false).violation
     };
-    let found = (0..100).find_map(|seed| Some((seed, violation(seed, true)?)));
+    let mutant = Some(Mutant::CandidateImpatient);
+    let found = (0..100).find_map(|seed| Some((seed, violation(seed, mutant)?)));
     let (seed, found) = found.expect("the mutant was not found");
     assert!(is_no_commit(&found), "seed {seed}: {found}");
-    assert_eq!(violation(seed, false), None, "seed {seed}");
+    assert_eq!(violation(seed, None), None, "seed {seed}");
 }
 
 #[test]
 fn leadership_settles_under_lasting_defects_unless_the_leader_flaps() {
-    let run_seed = |seed, has_flapping_leaders| {
-        let mode = RunMode {
-            has_flapping_leaders,
-            ..WriteGroupHoldMode::On.into()
-        };
-        run_with_lasting_defects(seed, mode, false)
-    };
+    let run_seed = |seed, mutant| run_with_lasting_defects(seed, mutant, false);
     let mut leader_changes = 0;
     for seed in 0..6 {
-        let outcome = run_seed(seed, false);
+        let outcome = run_seed(seed, None);
         assert_eq!(outcome.violation, None, "seed {seed}");
         leader_changes += outcome.stats.leader_changes - 1;
     }
     assert!(leader_changes > 0, "no seed had a sick leader");
-    let found = (0..8).find_map(|seed| run_seed(seed, true).violation);
+    let found = (0..8).find_map(|seed| run_seed(seed, Some(Mutant::LeaderFlaps)).violation);
     let is_restless = matches!(found, Some(Violation::Restless { .. }));
     assert!(is_restless, "{found:?}");
 }
 
 #[test]
 fn write_group_held_forever_is_detected_as_a_commit_stall() {
-    let violation = |seed, holding| {
-        run_with_group_hold_mode(Scenario::of(seed), holding, false)
-            .0
-            .violation
-    };
     let found =
-        (0..50).find_map(|seed| Some((seed, violation(seed, WriteGroupHoldMode::NeverEnds)?)));
+        (0..50).find_map(|seed| Some((seed, violation(seed, Some(Mutant::HoldNeverEnds))?)));
     let (seed, found) = found.expect("the mutant was not found");
     assert!(found.is_liveness(), "seed {seed}: {found}");
-    assert_eq!(violation(seed, WriteGroupHoldMode::On), None, "seed {seed}");
+    assert_eq!(violation(seed, None), None, "seed {seed}");
 }
 
 #[test]
@@ -419,13 +395,7 @@ fn rare_mistakes_injected_as_mutants_are_detected() {
 }
 
 fn assert_found(mutant: Mutant, seeds: u64) {
-    let is_found = |seed: &u64| {
-        let scenario = Scenario {
-            mutant: Some(mutant),
-            ..Scenario::of(*seed)
-        };
-        run(scenario, false).violation.is_some()
-    };
+    let is_found = |seed: &u64| violation(*seed, Some(mutant)).is_some();
     let found = (0..seeds).find(is_found);
     assert!(found.is_some(), "{mutant:?} was not found");
     println!("{mutant:?}: seed {}", found.unwrap_or_default());
@@ -442,8 +412,10 @@ fn documented_repair_steps_recover_from_early_faults_and_single_node_corruption(
         400_007_478,
         400_009_341,
     ] {
-        let (outcome, _) =
-            run_with_group_hold_mode(Scenario::of(seed), WriteGroupHoldMode::Off, false);
-        assert_eq!(outcome.violation, None, "seed {seed}");
+        let scenario = Scenario {
+            holds_write_groups: false,
+            ..Scenario::of(seed)
+        };
+        assert_eq!(run(scenario, false).violation, None, "seed {seed}");
     }
 }

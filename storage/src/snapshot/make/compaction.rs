@@ -10,10 +10,9 @@ use crate::disk::Disk;
 use crate::snapshot::info::snapshot_path;
 use crate::snapshot::key_map::KeyMap;
 use crate::snapshot::latest::RecordOffsetSet;
-use crate::snapshot::mutant::SnapshotMutant;
 use crate::snapshot::write::SnapshotWriter;
 use quorate_format::{BatchHeader, BatchRecordFilter, KeyedRecord};
-use quorate_raft::Offset;
+use quorate_raft::{Mutant, Offset};
 use std::cell::Cell;
 use std::collections::VecDeque;
 
@@ -71,7 +70,7 @@ impl SnapshotPlan {
                     }
                 })?;
                 let is_last = header.end_offset() == limit;
-                if self.has_injected_bug(SnapshotMutant::HiddenByLater) && is_last && !is_first {
+                if self.has_planted_bug(Mutant::HiddenByLater) && is_last && !is_first {
                     return Ok(false);
                 }
             }

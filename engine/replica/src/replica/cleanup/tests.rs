@@ -2,10 +2,9 @@
 
 mod quorum;
 
-use super::InjectedCleanupBug;
 use crate::replica::CommittedRead;
 use quorate_format::{CleanupPolicy, ConditionSupport};
-use quorate_raft::Offset;
+use quorate_raft::{Mutant, Offset, PlantedBug};
 use quorum::{Quorum, RecordSummary};
 
 const COMPACT: &[&str] = &["cleanup.policy=compact", "delete.retention.ms=20000"];
@@ -29,18 +28,18 @@ fn earliest(quorum: &mut Quorum, node: usize) -> i64 {
 }
 
 /// Asserts that `case` passes normally, and that it fails with `mutant` if mutants are enabled.
-fn holds_without(mutant: InjectedCleanupBug, case: impl Fn(Option<InjectedCleanupBug>) -> bool) {
+fn holds_without(mutant: Mutant, case: impl Fn(Option<Mutant>) -> bool) {
     assert!(case(None));
-    assert!(!cfg!(feature = "mutants") || !case(Some(mutant)));
+    assert!(!PlantedBug::IS_COMPILED_IN || !case(Some(mutant)));
 }
 
 #[test]
 fn tombstone_is_kept_while_any_voter_still_serves_the_deleted_value() {
-    holds_without(InjectedCleanupBug::DeletionsExpireAlone, |mutant| {
+    holds_without(Mutant::DeletionsExpireAlone, |mutant| {
         let mut quorum = Quorum::new(COMPACT);
         let leader = quorum.leader();
         let slow = quorum.follower();
-        quorum.replica(leader).cleaner.injected_bug = mutant;
+        quorum.replica(leader).raft.plant_bug(mutant);
         quorum.nodes[slow].holds_snapshots = true;
         let value = quorum.put("user", 10);
         quorum.put("user", 0);
@@ -172,7 +171,7 @@ fn tombstones_are_kept_while_a_voter_runs_an_older_release() {
 
 /// Returns whether a node that was down while `policy` was briefly active still has all records
 /// after catching up.
-fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<InjectedCleanupBug>) -> bool {
+fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<Mutant>) -> bool {
     let mut quorum = Quorum::new(&[]);
     let late = quorum.follower();
     quorum.kill(late);
@@ -183,7 +182,7 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<InjectedCleanupBu
     quorum.set(&["cleanup.policy=keep"]);
     quorum.advance_time(70_000);
     quorum.start(late);
-    quorum.replica(late).cleaner.injected_bug = mutant;
+    quorum.replica(late).raft.plant_bug(mutant);
     quorum.nodes[late].is_slow = true;
     quorum.advance_time(30_000);
     quorum.nodes[late].is_slow = false;
@@ -193,14 +192,14 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<InjectedCleanupBu
 
 #[test]
 fn lagging_node_deletes_nothing_under_a_superseded_policy() {
-    holds_without(InjectedCleanupBug::FollowerExpires, |mutant| {
+    holds_without(Mutant::FollowerExpires, |mutant| {
         keeps_all_after_catching_up(DELETE, mutant)
     });
 }
 
 #[test]
 fn lagging_node_compacts_nothing_under_a_superseded_policy() {
-    holds_without(InjectedCleanupBug::ReplacedPolicyUsed, |mutant| {
+    holds_without(Mutant::ReplacedPolicyUsed, |mutant| {
         keeps_all_after_catching_up(COMPACT, mutant)
     });
 }
@@ -261,7 +260,7 @@ fn enabling_key_conditions_waits_for_the_old_leaders_retention_report() {
     }
 }
 
-fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<InjectedCleanupBug>) -> bool {
+fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<Mutant>) -> bool {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
     let node = if of_leader {
@@ -269,7 +268,7 @@ fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<InjectedCle
     } else {
         quorum.follower()
     };
-    quorum.replica(node).cleaner.injected_bug = mutant;
+    quorum.replica(node).raft.plant_bug(mutant);
     quorum.nodes[node].clock_ahead_ms = HOUR_MS;
     quorum.advance_time(12_000);
     (0..3).all(|node| earliest(&mut quorum, node) == 0)
@@ -277,10 +276,10 @@ fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<InjectedCle
 
 #[test]
 fn fast_clock_does_not_expire_records_early() {
-    holds_without(InjectedCleanupBug::FollowerExpires, |mutant| {
+    holds_without(Mutant::FollowerExpires, |mutant| {
         nobody_removes_with_a_clock_ahead(false, mutant)
     });
-    holds_without(InjectedCleanupBug::ClockUnchecked, |mutant| {
+    holds_without(Mutant::ClockUnchecked, |mutant| {
         nobody_removes_with_a_clock_ahead(true, mutant)
     });
 }

@@ -13,7 +13,7 @@ use crate::trace::EventSource;
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::{NodeConfig, empty_disk};
 use quorate_raft::{
-    EndQuorumEpochRequest, Endpoint, Guard, NodeId, Raft, ReplicaKey, Request, RequestToken, Role,
+    EndQuorumEpochRequest, Endpoint, NodeId, Raft, ReplicaKey, Request, RequestToken, Role,
 };
 use quorate_replica::Now;
 use quorate_replica::replica::Replica;
@@ -78,7 +78,6 @@ pub(super) struct Deployment<'a> {
     pub(super) mistakes: Mistakes,
     address_count: u16,
     directory_count: u8,
-    disabled_guard: Option<Guard>,
 }
 
 impl<'a> Deployment<'a> {
@@ -86,11 +85,7 @@ impl<'a> Deployment<'a> {
     ///
     /// With three voters, the backups of nodes 3 and 4 are newer than those of nodes 1 and 2 by an
     /// election and some writes.
-    pub(super) fn start(
-        site: BootstrapSim<'a>,
-        voters: NodeId,
-        disabled_guard: Option<Guard>,
-    ) -> Result<Self, Violation> {
+    pub(super) fn start(site: BootstrapSim<'a>, voters: NodeId) -> Result<Self, Violation> {
         let mut this = Self {
             site,
             clients: Clients::new(),
@@ -103,7 +98,6 @@ impl<'a> Deployment<'a> {
             mistakes: Mistakes::default(),
             address_count: 0,
             directory_count: 0,
-            disabled_guard,
         };
         this.quorums[ORIGINAL].voters = (1..=voters).collect();
         let ids = (1..=voters).chain([OBSERVER]);
@@ -228,7 +222,6 @@ impl<'a> Deployment<'a> {
     pub(super) fn add_host(&mut self, quorum: usize, id: NodeId) -> usize {
         let config = NodeConfig::new(&self.site.scenario, id, 0);
         let host = self.site.add_host(quorum, config, empty_disk());
-        self.site.hosts[host].node.disabled_guard = self.disabled_guard;
         self.empty_directory(host);
         self.assign_new_address(host);
         let text = format_args!("host {} is a new machine for node {id}", host + 1);

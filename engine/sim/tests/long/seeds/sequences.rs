@@ -1,6 +1,7 @@
 //! Runs the sequences of an operator's actions, and checks that they detect a missing guard.
 
-use quorate_sim::sequences::{Case, Guard, MUTANTS, Options, Outcome, Sequence, run};
+use quorate_sim::internal::Mutant;
+use quorate_sim::internal::sequences::{Case, MUTANTS, Options, Outcome, Sequence, run};
 use std::collections::BTreeSet;
 use std::num::NonZero;
 use std::thread;
@@ -27,7 +28,7 @@ fn check_all(length: usize) -> BTreeSet<Case> {
     })
 }
 
-fn outcome_of(text: &str, mutant: Option<Guard>) -> Outcome {
+fn outcome_of(text: &str, mutant: Option<Mutant>) -> Outcome {
     let options = Options {
         mutant,
         ..Options::default()
@@ -62,18 +63,19 @@ fn routines_and_single_mistakes_keep_all_promises() {
 
 #[test]
 fn each_disabled_guard_breaks_a_promise_that_no_case_explains() {
-    for guard in MUTANTS {
+    for (guard, mutant) in MUTANTS {
         let text = match guard {
-            Guard::Rollback => "1: roll back all, partition 4, roll back 1",
-            Guard::Unlisted => "3: partition 1, partition 3, misdirect 1 to other quorum, wipe 2",
-            Guard::Outgrown => "1: grow, partition 1, roll back 1",
-            Guard::Misdirected => "1: copy 1, grow copy, misdirect copy to 1",
+            "rollback" => "1: roll back all, partition 4, roll back 1",
+            "unlisted" => "3: partition 1, partition 3, misdirect 1 to other quorum, wipe 2",
+            "outgrown" => "1: grow, partition 1, roll back 1",
+            "misdirected" => "1: copy 1, grow copy, misdirect copy to 1",
+            _ => panic!("no sequence for the guard {guard}"),
         };
         let outcome = outcome_of(text, None);
         assert!(outcome.is_acceptable(), "{text}\n{outcome}");
-        let outcome = outcome_of(text, Some(guard));
+        let outcome = outcome_of(text, Some(mutant));
         let is_detected = outcome.findings.iter().any(|one| one.case.is_none());
-        assert!(is_detected, "{guard:?} in {text}\n{outcome}");
+        assert!(is_detected, "{guard} in {text}\n{outcome}");
     }
 }
 
