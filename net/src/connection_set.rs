@@ -38,7 +38,7 @@ mod warnings;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 pub use http_pages::HttpPages;
-use open::{ConnectionEntry, ConnectionLimitStatus, OpenConnection, RewriteHooks};
+use open::{ConnectionEntry, ConnectionLimitStatus, OpenConnection};
 pub use origin::{ConnectionId, Origin};
 
 use crate::{Connection, ConnectionError, Limits, RequestDecodeCache};
@@ -118,8 +118,7 @@ pub struct ConnectionSet {
     limits: SetLimits,
     listeners: Vec<Arc<OwnedFd>>,
     /// The security configuration of each listener, or empty if security is disabled.
-    pub(crate) gates: Vec<Gate>,
-    pub(crate) editor: Option<RewriteHooks>,
+    gates: Vec<Gate>,
     paused_listeners: Vec<(usize, Instant)>,
     connections: Vec<ConnectionEntry>,
     free_indices: Vec<u32>,
@@ -179,7 +178,6 @@ impl ConnectionSet {
             paused_listeners: (0..listeners.len()).map(|i| (i, Instant(0))).collect(),
             listeners,
             gates,
-            editor: None,
             http_pages: HttpPages::default(),
             known_voters: KnownVoters::default(),
             reserve: reserve::Reserve::default(),
@@ -485,10 +483,6 @@ impl ConnectionSet {
                         }
                     }
                     open.attach_verified_identity(inbound);
-                    if let Some((edit, _)) = self.editor {
-                        edit(&open.security, &mut inbound.request, version);
-                        last.cached_encoding.clear();
-                    }
                     if let ApiRequest::Produce(request) = &inbound.request
                         && !request.is_renewal()
                     {

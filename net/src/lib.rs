@@ -4,22 +4,16 @@
 //!
 //! - [`Connection`] is the server side of the Kafka protocol without I/O. It decodes bytes into
 //!   requests and encodes responses in order.
-//! - The default `server` feature adds the accepted sockets of an event loop ([`connection_set`]),
-//!   links to other nodes ([`peers`]), and conversions between Raft messages and their wire format
-//!   ([`raft_wire`]).
+//! - [`connection_set`] has the accepted sockets of an event loop.
+//! - [`peers`] has the links to other nodes.
+//! - [`raft_wire`] converts between Raft messages and their wire format.
 //!
 //! This crate transports requests. Their handlers live in the crates above it.
 #![forbid(unsafe_code)]
 
 pub mod connection;
-#[cfg(feature = "server")]
 pub mod connection_set;
-#[cfg(feature = "server")]
 pub mod peers;
-#[cfg(feature = "server")]
 pub mod raft_wire;
-mod released;
 
-pub use connection::RequestDecodeCache;
-pub use connection::{Connection, ConnectionError, Inbound, Limits, Slot};
-pub use released::*;
+pub use connection::{Connection, ConnectionError, Inbound, Limits, RequestDecodeCache, Slot};

@@ -23,9 +23,9 @@ mod handshake;
 mod link;
 mod names;
 mod packet_loss;
-pub(crate) mod reachability;
+mod reachability;
 mod review;
-pub(crate) mod round_trip;
+mod round_trip;
 mod sockets;
 mod sources;
 mod speed_probes;
@@ -94,7 +94,7 @@ pub struct PeerOptions {
     pub should_measure_round_trips: bool,
 }
 
-pub(crate) fn own_process(own: &Introduction, guard: Option<&Guard>) -> PeerProcess {
+fn own_process(own: &Introduction, guard: Option<&Guard>) -> PeerProcess {
     let mut own = raft_wire::process_to_wire(own);
     own.client_listeners = guard.map_or(Vec::new(), Guard::own_listeners);
     own
@@ -116,18 +116,18 @@ pub struct Peers {
     links_to_flush: Vec<usize>,
     pending_events: Vec<PeerEvent>,
     has_all_client_endpoints: bool,
-    pub(crate) reachability: Reachability,
-    pub(crate) round_trip: Option<RoundTripEstimator>,
-    pub(crate) traffic: Arc<Traffic>,
+    reachability: Reachability,
+    round_trip: Option<RoundTripEstimator>,
+    traffic: Arc<Traffic>,
     now: Instant,
     next_certificate_check_at: Instant,
     /// The limit for lines that a lasting fault would repeat at each attempt.
     log_throttle: Throttle,
     /// The identity that this process announces in ApiVersions.
-    pub(crate) own: Option<PeerProcess>,
+    own: Option<PeerProcess>,
     pending_voter_update: Option<PendingVoterUpdate>,
     /// The node's security state, which supplies credentials and records what peers report.
-    pub(crate) guard: Option<Arc<Guard>>,
+    guard: Option<Arc<Guard>>,
     /// The peers to try in plaintext next, during a migration to TLS.
     plaintext_peers: HashSet<NodeId>,
     /// The identities that peers have announced and the caller has not taken yet.

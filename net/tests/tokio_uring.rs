@@ -9,15 +9,11 @@ mod harness;
 #[allow(dead_code, unused_imports)]
 #[path = "connections/client_loops.rs"]
 mod client_loops;
-#[allow(dead_code, deprecated, unused_imports)]
-#[path = "connections/client_released.rs"]
-mod client_released;
 #[allow(dead_code)]
 #[path = "connections/scripted.rs"]
 mod scripted;
 
-use client_loops::{connect, serve};
-use client_released::{make_every_call, node};
+use client_loops::{connect, make_every_call, serve};
 use quorate_client::{OffsetSpec, run};
 use quorate_raft::Offset;
 use scripted::Port;
@@ -26,7 +22,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     harness::run([tests![IO_URING:
         task_of_a_tokio_uring_loop_uses_a_client_although_it_is_not_local,
-        released_program_runs_on_its_own_tokio_uring_loop,
+        every_call_works_on_a_tokio_uring_loop_of_the_application,
     ]])
 }
 
@@ -44,7 +40,6 @@ fn task_of_a_tokio_uring_loop_uses_a_client_although_it_is_not_local() {
     assert_eq!(spawned.expect("a loop").expect("an answer"), Offset(7));
 }
 
-fn released_program_runs_on_its_own_tokio_uring_loop() {
-    let node = node();
-    tokio_uring::start(make_every_call(&node)).expect("every call succeeds");
+fn every_call_works_on_a_tokio_uring_loop_of_the_application() {
+    tokio_uring::start(make_every_call()).expect("every call succeeds");
 }

@@ -22,8 +22,6 @@ mod files;
 mod login;
 #[cfg(feature = "node")]
 mod node;
-#[cfg(feature = "node")]
-mod released;
 mod settings;
 mod tls;
 mod worker;

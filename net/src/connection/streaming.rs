@@ -102,7 +102,6 @@ impl Connection {
 
     /// Returns the memory of the responses that have not been taken, which includes the sent part
     /// of a large buffer.
-    #[cfg(feature = "server")]
     pub(crate) fn response_memory_bytes(&self) -> usize {
         self.unsent() + self.streamed_output.retained_bytes
     }
@@ -116,7 +115,6 @@ impl Connection {
     /// bytes stay queued until [`Self::on_vectored_bytes_sent`].
     ///
     /// Returns `None` if the buffers are so small that copying them is cheaper.
-    #[cfg(feature = "server")]
     pub(crate) fn next_vectored_chunk(&self) -> Option<Vec<Bytes>> {
         // Commits wait for the responses to peers.
         let pieces = if self.listener_kind == ListenerKind::Client {
@@ -139,7 +137,6 @@ impl Connection {
         (left == 0).then_some(parts)
     }
 
-    #[cfg(feature = "server")]
     pub(crate) fn on_vectored_bytes_sent(&mut self, count: usize) {
         self.streamed_output.drain_front(count, |_| {});
     }
@@ -148,7 +145,6 @@ impl Connection {
     /// any bytes were written. `send` must return the number of bytes that it wrote.
     ///
     /// Does nothing unless the first queued buffer is larger than the chunk.
-    #[cfg(feature = "server")]
     pub(crate) fn send_chunk_zero_copy(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
         // Without a copy, more bytes leave in the same time.
         const LENT_BYTES: usize = 3 * CHUNK_BYTES;

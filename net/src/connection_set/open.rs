@@ -7,18 +7,8 @@ use crate::{Connection, Inbound, Slot};
 use quorate_raft::Instant;
 use quorate_security::ConnectionSecurity;
 use quorate_wire::{ApiRequest, ApiResponse};
-use std::borrow::Cow;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-
-/// Callbacks that rewrite requests and responses for applications whose handlers do not use
-/// [`Slot::connection_access`].
-///
-/// [`Slot::connection_access`]: crate::Slot::connection_access
-pub(crate) type RewriteHooks = (
-    fn(&ConnectionSecurity, &mut ApiRequest, i16),
-    for<'a> fn(&ConnectionSecurity, &'a ApiResponse) -> Cow<'a, ApiResponse>,
-);
 
 #[derive(Default)]
 pub(super) struct ConnectionEntry {

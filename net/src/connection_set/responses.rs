@@ -18,7 +18,6 @@ impl ConnectionSet {
     /// connection, so that a client cannot crash the node.
     pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
         let index = origin.connection.index;
-        let editor = self.editor;
         let Some(open) = self.finish_request(origin) else {
             return;
         };
@@ -30,12 +29,11 @@ impl ConnectionSet {
             add_denied_groups_to_response(response, open.denied_group_responses.remove(at).1)
         });
         let response = whole.as_ref().unwrap_or(response);
-        let response = &*match (response, editor) {
-            (_, Some((_, edit))) => edit(&open.security, response),
-            (ApiResponse::Fetch(fetch), _) if open.security.has_lost_read() => {
+        let response = &*match response {
+            ApiResponse::Fetch(fetch) if open.security.has_lost_read() => {
                 Cow::Owned(denied_records(fetch))
             }
-            (ApiResponse::ListGroups(list), _) => Cow::Owned(open.security.visible_groups(list)),
+            ApiResponse::ListGroups(list) => Cow::Owned(open.security.visible_groups(list)),
             _ => Cow::Borrowed(response),
         };
         match open.protocol_state.respond_with(origin.slot, response) {
@@ -71,7 +69,6 @@ impl ConnectionSet {
     ) -> bool {
         // Client responses need the full path, which rechecks permissions.
         let is_plain = self.listener_kind == ListenerKind::Controller
-            && self.editor.is_none()
             && records.iter().map(Bytes::len).sum::<usize>() < LARGE_FRAME_THRESHOLD_BYTES;
         if is_plain {
             self.respond_encoded(origin, |out| template.write(records, out));
@@ -89,7 +86,7 @@ impl ConnectionSet {
     ) {
         self.shared_response_buffer.clear();
         let mut body = Writer::appending_to(std::mem::take(&mut self.shared_response_buffer));
-        let is_shared = self.editor.is_none() && response.encode(version, &mut body).is_ok();
+        let is_shared = response.encode(version, &mut body).is_ok();
         for origin in origins {
             let open = self.connection_by_index(origin.connection.index);
             let may_read = open.is_some_and(|open| !open.security.has_lost_read());

@@ -318,3 +318,38 @@ fn empty_bootstrap_list_has_a_distinct_error() {
         .expect_err("nowhere to go");
     assert!(matches!(error, ClientError::NoBootstrap), "{error}");
 }
+
+#[test]
+fn error_after_giving_up_has_the_code_of_the_last_failure_but_is_not_retriable() {
+    let address = quorate_client::Address {
+        host: "::1".to_owned(),
+        port: 9092,
+    };
+    let refused = ClientError::Server {
+        address,
+        api: quorate_wire::ApiKey::Produce,
+        error: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        message: None,
+    };
+    assert!(refused.is_retriable());
+    let gave_up = ClientError::GaveUp {
+        after: Duration::from_secs(1),
+        last: Box::new(refused),
+    };
+    assert!(!gave_up.is_retriable());
+    let code = gave_up.error_code();
+    assert_eq!(code, Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    let text = gave_up.to_string();
+    assert!(text.starts_with("gave up after 1s: "), "{text}");
+    assert!(text.contains("[::1]:9092"), "{text}");
+}
+
+#[test]
+fn default_client_options_have_their_documented_values() {
+    let options = ClientOptions::default();
+    assert_eq!(options.client_id, "quorate-client");
+    assert_eq!(options.topic, "__cluster_metadata");
+    assert_eq!(options.deadline, Duration::from_secs(30));
+    assert_eq!(options.answer_timeout, Duration::from_secs(5));
+    assert_eq!(options.batches_in_flight_max, 5);
+}

@@ -2,13 +2,16 @@
 //! threads, and a cancelled call must not leave a stale response behind, nor a dropped client a
 //! task.
 
-use super::scripted::{Port, Reply, fetched, listed, metadata, options, produced};
+use super::scripted::{
+    Port, Reply, cluster, epoch_ended, fetched, listed, metadata, options, produced, quorum,
+};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec, run};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::{ApiRequest, ListenerKind};
 use std::fs;
 use std::net::TcpStream;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::timeout;
@@ -31,6 +34,8 @@ pub fn serve(port: Port, is_lost: fn(&ApiRequest) -> bool) {
         ApiRequest::Produce(_) => produced(ErrorCode::NONE, 42),
         ApiRequest::Fetch(_) => fetched(&["records"]),
         ApiRequest::ListOffsets(_) => listed(7),
+        ApiRequest::DescribeQuorum(_) => quorum(1),
+        ApiRequest::DescribeCluster(_) => cluster(&ports, 1),
         _ => metadata(&ports, 1),
     });
 }
@@ -151,4 +156,66 @@ fn connect_timeout_also_aborts_the_kernels_connection_attempt() {
         assert!(error.contains("gave up"), "{error}");
         assert_eq!(attempts_at(port.number()), 0, "{error}");
     });
+}
+
+/// Calls each low-level request method of the client, from a future that is not `Send`.
+pub async fn make_every_call() -> Result<(), ClientError> {
+    let on_this_thread = Rc::new(());
+    let port = Port::open();
+    let (number, bootstrap) = (port.number(), [port.address()]);
+    serve(port, |_| false);
+    let mut client = connect(&bootstrap).await;
+    assert_eq!(client.leader_address().expect("connected").port, number);
+    let ack = client.produce(Bytes::from_static(b"batch")).await?;
+    assert_eq!(ack.base_offset, Offset(42));
+    let batches = [Bytes::from_static(b"one"), Bytes::from_static(b"two")];
+    let mut acks = Vec::new();
+    let on_ack = |index, ack| acks.push((index, ack));
+    client.produce_many(&batches, on_ack).await?;
+    assert_eq!(acks, [(0, ack), (1, ack)]);
+    assert_eq!(client.fetch(Offset(2), 100, 4096).await?.records, "records");
+    assert_eq!(client.list_offsets(OffsetSpec::Earliest).await?, Offset(7));
+    let described = client.describe_quorum().await?;
+    assert_eq!(described.topics[0].partitions[0].leader_id, 1);
+    assert_eq!(client.describe_cluster().await?.controller_id, 1);
+
+    let port = Port::open();
+    let (ports, bootstrap) = ([port.number()], [port.address()]);
+    port.serve(ListenerKind::Controller, move |request| match request {
+        ApiRequest::DescribeQuorum(_) => quorum(1),
+        ApiRequest::EndQuorumEpoch(_) => epoch_ended(),
+        _ => cluster(&ports, 1),
+    });
+    let builder = Client::builder(&bootstrap, ListenerKind::Controller).options(options());
+    builder.connect().await?.end_epoch(1).await?;
+    drop(on_this_thread);
+    Ok(())
+}
+
+#[test]
+fn every_call_works_on_each_loop_from_a_future_that_is_not_send() {
+    on_each_loop(async || make_every_call().await.expect("every call succeeds"));
+}
+
+#[test]
+fn client_keeps_its_connection_from_one_loop_to_the_next() {
+    let port = Port::open();
+    let (ports, bootstrap) = ([port.number()], [port.address()]);
+    let requests = port.serve(ListenerKind::Client, move |request| match request {
+        ApiRequest::ListOffsets(_) => listed(7),
+        _ => metadata(&ports, 1),
+    });
+    let mut client = run(connect(&bootstrap)).expect("a loop");
+    for _ in 0..3 {
+        let offset = run(client.list_offsets(OffsetSpec::Latest)).expect("a loop");
+        assert_eq!(offset.expect("an answer"), Offset(7));
+    }
+    let searches = requests
+        .try_iter()
+        .filter(|request| matches!(request, ApiRequest::Metadata(_)));
+    assert_eq!(
+        searches.count(),
+        1,
+        "one connection, one search for the leader"
+    );
 }

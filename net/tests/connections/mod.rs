@@ -3,8 +3,6 @@
 
 mod client;
 mod client_loops;
-#[allow(deprecated)] // written for release 0.2.0
-mod client_released;
 mod connection;
 mod outbound;
 mod scripted;

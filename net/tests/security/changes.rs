@@ -8,7 +8,6 @@ use quorate_wire::alter_user_scram_credentials::{
 };
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
-use quorate_wire::metadata::MetadataTopicRequest;
 use quorate_wire::right::{Operation, Resource};
 
 const JAAS: &str = "sasl.mechanism.controller.protocol=PLAIN\nsasl.jaas.config=x.PlainLoginModule \
@@ -110,8 +109,8 @@ fn a_removed_user_cannot_log_in_again() {
     // The session lifetime starts at the login, not at the first request.
     security.note_login(Instant(0), Some(&login));
     let late = Instant(0).plus_ms(1001);
-    let mut request = ApiRequest::from(MetadataRequest::default());
-    let verdict = security.judge(late, Some(&login), &mut request, 9);
+    let request = ApiRequest::from(MetadataRequest::default());
+    let verdict = security.authorize(late, Some(&login), &request, 9);
     let Verdict::HangUp(Some(error)) = verdict else {
         panic!("{verdict:?}")
     };
@@ -185,7 +184,7 @@ fn voter_permission_does_not_allow_acl_changes() {
             ApiKey::CreateAcls | ApiKey::DeleteAcls | ApiKey::AlterUserScramCredentials
         );
         if is_passed_on || is_change {
-            let verdict = judge(&guard, kind, &mut ApiRequest::empty(*api), 1);
+            let verdict = judge(&guard, kind, &ApiRequest::empty(*api), 1);
             let passes = matches!(verdict, Verdict::Pass);
             assert_eq!(passes, is_passed_on, "{api}: {verdict:?}");
         }
@@ -193,32 +192,6 @@ fn voter_permission_does_not_allow_acl_changes() {
     let state = guard.loaded_config();
     let rights = state.rules().unwrap().rights("User:ANONYMOUS", HERE);
     assert!(rights.has(Resource::Cluster, Operation::ClusterAction));
-}
-
-/// An unauthorized client cannot learn the topic name by listing all topics or by looking up its
-/// id.
-#[test]
-fn metadata_reveals_no_topic_name_that_was_not_requested() {
-    let (_dir, guard) = guard_with_rules(NODE_RULE);
-    let by_id = MetadataTopicRequest {
-        topic_id: Uuid([7; 16]),
-        name: None,
-    };
-    for (version, topics) in [(0, Vec::new()), (12, vec![by_id])] {
-        let mut request = ApiRequest::from(MetadataRequest {
-            topics: Some(topics),
-            ..Default::default()
-        });
-        let verdict = judge(&guard, ListenerKind::Client, &mut request, version);
-        assert!(matches!(verdict, Verdict::Pass));
-        let ApiRequest::Metadata(request) = request else {
-            panic!()
-        };
-        let asked = request.topics.unwrap();
-        assert_eq!(asked.len(), 1, "an empty list asks for all topics");
-        assert_ne!(asked[0].topic_id, Uuid([7; 16]));
-        assert_ne!(asked[0].name.as_deref(), Some("log"));
-    }
 }
 
 #[test]
@@ -276,7 +249,7 @@ fn differing_authorizer_settings_are_reported_as_a_problem() {
         let guard = Guard::load(own.clone(), problems.clone(), None).unwrap();
         let other = Guard::load(other, Problems::default(), None).unwrap();
         for now in [Instant(1), later] {
-            guard.compare_both(now, 2, "h:1", (other.checksum(), other.authorizer_checksum));
+            guard.compare_checksums(now, 2, "h:1", (other.checksum(), other.authorizer_checksum));
         }
         assert_eq!(problems.current(later).len(), count);
     }
@@ -343,8 +316,13 @@ fn long_poll_fetch_returns_no_records_after_the_read_acl_is_removed() {
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
     let gate = guard.gates(ListenerKind::Client).remove(0);
     let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
-    security.judge(Instant(0), None, &mut MetadataRequest::default().into(), 9);
-    let response = ApiResponse::Fetch(FetchResponse {
+    security.authorize(Instant(0), None, &MetadataRequest::default().into(), 9);
+    assert!(!security.has_lost_read());
+    allow("bob");
+    assert_eq!(guard.reload(), []);
+    assert!(security.has_lost_read());
+
+    let denied = apis::refusals::denied_records(&FetchResponse {
         responses: vec![FetchTopicResponse {
             partitions: vec![FetchPartitionResponse {
                 records: vec!["records".into()],
@@ -354,17 +332,10 @@ fn long_poll_fetch_returns_no_records_after_the_read_acl_is_removed() {
         }],
         ..Default::default()
     });
-    let sent = || match &*security.edit(&response) {
-        ApiResponse::Fetch(fetch) => {
-            let partition = &fetch.responses[0].partitions[0];
-            (partition.error_code.0, partition.records.len())
-        }
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(sent(), (0, 1));
-    allow("bob");
-    assert_eq!(guard.reload(), []);
-    assert_eq!(sent(), (29, 0));
+    let denied = FetchResponse::try_from(denied).unwrap();
+    let partition = &denied.responses[0].partitions[0];
+    assert_eq!(partition.error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert!(partition.records.is_empty());
 }
 
 #[test]

@@ -10,7 +10,7 @@ use quorate_wire::describe_quorum::DescribeQuorumRequest;
 use quorate_wire::end_quorum_epoch::{
     EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochTopic,
 };
-use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopic};
+use quorate_wire::metadata::MetadataRequest;
 use quorate_wire::problems::Problems;
 use quorate_wire::right::{Operation, Resource};
 use quorate_wire::*;
@@ -141,10 +141,10 @@ fn meet(gate: &Gate, client: &ClientSecurity, host: &str) -> Ends {
         while node_end.is_ok() {
             match node.next_request() {
                 Ok(None) => break,
-                Ok(Some(mut inbound)) => {
+                Ok(Some(inbound)) => {
                     let version = inbound.header.api_version;
-                    let request = &mut inbound.request;
-                    match security.judge(Instant(0), node.login(), request, version) {
+                    let request = &inbound.request;
+                    match security.authorize(Instant(0), node.login(), request, version) {
                         Verdict::Pass => {}
                         other => panic!("{other:?}"),
                     }
@@ -425,17 +425,25 @@ fn guard_with_rules(rules: &str) -> (TempDir, Arc<Guard>) {
     )
 }
 
-fn judge(
+/// Authorizes the first request of a new connection, and returns the connection's state too.
+fn enter_with(
     guard: &Arc<Guard>,
     kind: ListenerKind,
-    request: &mut ApiRequest,
-    version: i16,
-) -> Verdict {
+    host: IpAddr,
+    (request, version): (&ApiRequest, i16),
+) -> (ConnectionSecurity, Verdict) {
     let gate = guard.gates(kind).remove(0);
-    // Use a remote address, because the rules treat loopback as the node itself.
-    let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
-    security.judge(Instant(0), None, request, version)
+    let (mut security, _) = ConnectionSecurity::enter(&gate, host).unwrap();
+    let verdict = security.authorize(Instant(0), None, request, version);
+    (security, verdict)
 }
+
+fn judge(guard: &Arc<Guard>, kind: ListenerKind, request: &ApiRequest, version: i16) -> Verdict {
+    enter_with(guard, kind, ELSEWHERE, (request, version)).1
+}
+
+/// A remote address. The rules treat loopback as the node itself.
+const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 1, 1, 1));
 
 const NODE_RULE: &str = "allow CLUSTER_ACTION cluster 127.0.0.1 User:ANONYMOUS\n";
 
@@ -456,8 +464,8 @@ fn each_unauthorized_request_gets_kafkas_error_code() {
                 continue;
             }
             for version in versions.clone() {
-                let mut request = ApiRequest::empty(*api);
-                let verdict = judge(&guard, kind, &mut request, version);
+                let request = ApiRequest::empty(*api);
+                let verdict = judge(&guard, kind, &request, version);
                 let Verdict::Answer(response) = verdict else {
                     let is_silent = matches!(verdict, Verdict::HangUp(None));
                     assert!(is_silent && *api == ApiKey::Produce, "{api}: {verdict:?}");
@@ -468,8 +476,8 @@ fn each_unauthorized_request_gets_kafkas_error_code() {
             }
         }
     }
-    let mut request = DescribeQuorumRequest::default().into();
-    let Verdict::Answer(response) = judge(&guard, ListenerKind::Client, &mut request, 2) else {
+    let request = DescribeQuorumRequest::default().into();
+    let Verdict::Answer(response) = judge(&guard, ListenerKind::Client, &request, 2) else {
         panic!("it is served")
     };
     let ApiResponse::DescribeQuorum(response) = *response else {
@@ -481,34 +489,10 @@ fn each_unauthorized_request_gets_kafkas_error_code() {
 #[test]
 fn metadata_hides_the_topic_from_unauthorized_clients() {
     let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}allow READ topic * User:alice"));
-    let gate = guard.gates(ListenerKind::Client).remove(0);
-    let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
-    let mut request = MetadataRequest::default().into();
-    assert!(matches!(
-        security.judge(Instant(0), None, &mut request, 9),
-        Verdict::Pass
-    ));
-    let ApiRequest::Metadata(request) = request else {
-        panic!()
-    };
-    assert_eq!(request.topics, Some(Vec::new()), "it asks for none");
-    let topic = MetadataTopic {
-        partitions: vec![Default::default()],
-        ..Default::default()
-    };
-    let response = MetadataResponse {
-        topics: vec![topic],
-        ..Default::default()
-    }
-    .into();
-    let ApiResponse::Metadata(seen) = security.edit(&response).into_owned() else {
-        panic!()
-    };
-    assert_eq!(
-        seen.topics[0].error_code,
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED
-    );
-    assert!(seen.topics[0].partitions.is_empty());
+    let request = MetadataRequest::default().into();
+    let (security, verdict) = enter_with(&guard, ListenerKind::Client, ELSEWHERE, (&request, 9));
+    assert!(matches!(verdict, Verdict::Pass), "it needs the addresses");
+    assert!(security.access().hides_topics);
 }
 
 /// Checks that the two uses of EndQuorumEpoch need different permissions. `ALTER` allows telling
@@ -533,27 +517,24 @@ fn requesting_and_announcing_a_resignation_need_different_permissions() {
         .into()
     };
     let kind = ListenerKind::Controller;
-    assert!(matches!(judge(&guard, kind, &mut of(1), 1), Verdict::Pass));
-    assert!(matches!(
-        judge(&guard, kind, &mut of(2), 1),
-        Verdict::Answer(_)
-    ));
+    assert!(matches!(judge(&guard, kind, &of(1), 1), Verdict::Pass));
+    assert!(matches!(judge(&guard, kind, &of(2), 1), Verdict::Answer(_)));
 }
 
 #[test]
 fn only_a_principal_with_voter_permission_is_trusted_as_a_node() {
     let (_dir, guard) = guard_with_rules(NODE_RULE);
-    let mut request = api_versions::ApiVersionsRequest {
+    let request = api_versions::ApiVersionsRequest {
         process: vec![Default::default()],
         ..Default::default()
-    }
-    .into();
-    let verdict = judge(&guard, ListenerKind::Controller, &mut request, 5);
-    assert!(matches!(verdict, Verdict::Pass));
-    let ApiRequest::ApiVersions(request) = request else {
-        panic!()
     };
-    assert!(request.process.is_empty());
+    let request = request.into();
+    for (host, is_node) in [(HERE, true), (ELSEWHERE, false)] {
+        let (security, verdict) = enter_with(&guard, ListenerKind::Controller, host, (&request, 5));
+        assert!(matches!(verdict, Verdict::Pass));
+        assert_eq!(security.speaks_for_node(), is_node);
+        assert_eq!(security.access().is_node, is_node);
+    }
 }
 
 #[test]
@@ -597,10 +578,10 @@ fn access_control_mismatch_between_nodes_is_reported_after_a_minute() {
     let at = |seconds: u64| Instant(0).plus_ms(seconds * 1000);
     let own = guard.checksum();
     assert_ne!(own, 0);
-    guard.compare(at(1), 2, "h:1", own + 2);
-    guard.compare(at(60), 2, "h:1", own + 2);
+    guard.compare_checksums(at(1), 2, "h:1", (own + 2, 0));
+    guard.compare_checksums(at(60), 2, "h:1", (own + 2, 0));
     assert!(problems.current(at(60)).is_empty());
-    guard.compare(at(61), 2, "h:1", own + 2);
+    guard.compare_checksums(at(61), 2, "h:1", (own + 2, 0));
     let found = problems.current(at(61));
     assert_eq!(found.len(), 1);
     assert!(
@@ -608,11 +589,11 @@ fn access_control_mismatch_between_nodes_is_reported_after_a_minute() {
             .to_string()
             .starts_with("different_rights: node 2 at h:1")
     );
-    guard.compare(at(62), 2, "h:1", own);
+    guard.compare_checksums(at(62), 2, "h:1", (own, 0));
     assert!(problems.current(at(62)).is_empty());
-    let mut request: ApiRequest = DescribeClusterRequest::default().into();
+    let request: ApiRequest = DescribeClusterRequest::default().into();
     assert!(matches!(
-        judge(&guard, ListenerKind::Controller, &mut request, 1),
+        judge(&guard, ListenerKind::Controller, &request, 1),
         Verdict::Answer(_)
     ));
 }

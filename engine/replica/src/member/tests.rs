@@ -5,6 +5,7 @@ mod dropped_responses;
 mod expiry;
 mod final_errors;
 mod group_hold;
+mod hidden_topics;
 mod key_filters;
 mod many_readers;
 

@@ -245,11 +245,8 @@ impl ConnectionSecurity {
     /// the node.
     #[must_use]
     pub fn client_rejection_notice(&self) -> Option<&'static str> {
-        self.gate()?.guard.client_rejection_notice()
-    }
-
-    pub(crate) fn gate(&self) -> Option<&Gate> {
-        Some(&self.session.as_ref()?.listener_security)
+        let session = self.session.as_ref()?;
+        session.listener_security.guard.client_rejection_notice()
     }
 
     /// Takes the background job that the last [`Verdict::Answer`] must wait for.
@@ -353,7 +350,7 @@ impl Session {
             ApiRequest::DescribeCluster(request) => {
                 if let Some(node) = self.peer_node_id.filter(|_| request.security_checksum != 0) {
                     let said = (request.security_checksum, request.authorizer_checksum);
-                    guard.compare_both(now, node, &self.peer_ip.to_string(), said);
+                    guard.compare_checksums(now, node, &self.peer_ip.to_string(), said);
                 }
                 if let Some(node) = self.peer_node_id {
                     let said = (request.security_files, request.security_checksum);

@@ -387,7 +387,7 @@ impl Guard {
     ) {
         let address = peer.endpoint.to_string();
         let checksum = response.security_checksum;
-        self.compare_both(
+        self.compare_checksums(
             now,
             peer.id,
             &address,
@@ -454,7 +454,7 @@ impl Guard {
     /// Compares a peer's security configuration with this node's, and reports a problem if they
     /// keep differing. One checksum covers the users and ACL files, and the other the authorizer
     /// settings.
-    pub fn compare_both(
+    pub fn compare_checksums(
         &self,
         now: Instant,
         node: NodeId,
