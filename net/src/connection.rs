@@ -111,6 +111,12 @@ impl RequestDecodeCache {
             ..Self::default()
         }
     }
+
+    /// Moves the last request out, and forgets its encoding.
+    pub(crate) fn take_request(&mut self) -> Inbound {
+        self.cached_encoding.clear();
+        std::mem::take(&mut self.last_request)
+    }
 }
 
 impl Inbound {

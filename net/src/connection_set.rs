@@ -1,8 +1,8 @@
 //! The accepted connections of one event loop, and their resource limits.
 //!
 //! In each iteration, the loop passes ring completions to the [`ConnectionSet`], takes decoded and
-//! authorized requests from the connections in round-robin order, queues responses, and calls
-//! `flush` to start the next sends and receives.
+//! authorized requests from the connections in round-robin order (`requests.rs`), queues
+//! responses, and calls `flush` to start the next sends and receives.
 //!
 //! The set limits connections, request bytes, response bytes and idle time. It applies backpressure
 //! by not reading from a client that is over a limit. An invalid frame closes only its own
@@ -28,6 +28,7 @@ mod origin;
 mod overflow;
 mod pauses;
 mod pressure;
+mod requests;
 mod reserve;
 mod responses;
 mod review;
@@ -41,14 +42,14 @@ pub use http_pages::HttpPages;
 use open::{ConnectionEntry, ConnectionLimitStatus, OpenConnection};
 pub use origin::{ConnectionId, Origin};
 
-use crate::{Connection, ConnectionError, Limits, RequestDecodeCache};
+use crate::{Connection, Limits};
 use callers::{Caller, KnownVoters};
 use delivery::DeliveryTracker;
 use pauses::ResponsePacer;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
-use quorate_security::{ConnectionSecurity, Gate, Verdict};
-use quorate_wire::{ApiRequest, ListenerKind};
+use quorate_security::{ConnectionSecurity, Gate};
+use quorate_wire::ListenerKind;
 use std::collections::VecDeque;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -357,179 +358,6 @@ impl ConnectionSet {
         self.mark_dirty(index);
         if let Some(error) = fault {
             self.close_unauthorized(index, &error);
-        }
-    }
-
-    /// Returns whether [`Self::next_request`] may return a request.
-    #[must_use]
-    pub fn has_ready(&self) -> bool {
-        !self.ready_connections.is_empty()
-            && (!self.limits.answers.is_exhausted() || self.first_ready_voter().is_some())
-    }
-
-    /// Returns whether requests are blocked because the response budget is exhausted.
-    #[must_use]
-    pub fn waits_for_answers(&self) -> bool {
-        !self.ready_connections.is_empty() && self.limits.answers.is_exhausted()
-    }
-
-    /// Returns the next complete request, visiting connections round-robin. While the memory budget
-    /// for responses is exhausted, only voters are served.
-    pub fn next_request(&mut self) -> Option<(Origin, ApiRequest)> {
-        self.read_request(&mut [RequestDecodeCache::single_use()])
-            .map(|(origin, request)| (origin, request.take()))
-    }
-
-    /// Like [`Self::next_request`], but avoids allocations by decoding into one of the reusable
-    /// requests in `places`. Each connection set needs its own `places`.
-    pub fn read_request<'a, const N: usize>(
-        &mut self,
-        places: &'a mut [RequestDecodeCache; N],
-    ) -> Option<(Origin, &'a mut ApiRequest)> {
-        loop {
-            let index = if self.limits.answers.is_exhausted() {
-                self.ready_connections.remove(self.first_ready_voter()?)?
-            } else {
-                self.ready_connections.pop_front()?
-            };
-            let is_tight = self.limits.answers.is_at_soft_limit();
-            let entry = &mut self.connections[index as usize];
-            let Some(open) = entry.connection.as_mut() else {
-                continue;
-            };
-            open.is_in_ready_queue = false;
-            // A completed send marks the connection as ready again.
-            if open.is_closing
-                || open.is_login_rejection_delayed
-                || (is_tight && open.charged_memory.response_bytes >= SHARE_BYTES)
-            {
-                continue;
-            }
-            let last = &mut places[index as usize % N];
-            match open.protocol_state.read_request(last) {
-                Ok(true) => {
-                    let inbound = &mut last.last_request;
-                    if open.limit_status != ConnectionLimitStatus::WithinLimit
-                        && !open.may_exceed_connection_limit(inbound, &self.limits.connections)
-                    {
-                        self.reject_over_limit(index, Some(inbound));
-                        *last = RequestDecodeCache::default();
-                        continue;
-                    }
-                    open.partial_request_wait_ns = 0;
-                    let login = open.protocol_state.login();
-                    let version = inbound.header.api_version;
-                    match open
-                        .security
-                        .authorize(self.now, login, &inbound.request, version)
-                    {
-                        Verdict::Pass if inbound.slot.is_legacy_backup_request() => {
-                            let refusal = open
-                                .security
-                                .reject_legacy_backup(self.now, &inbound.request);
-                            if let Some(refusal) = refusal {
-                                self.send_security_response(
-                                    index,
-                                    std::mem::take(inbound),
-                                    refusal,
-                                );
-                                continue;
-                            }
-                        }
-                        Verdict::Pass => {}
-                        Verdict::Answer(response) => {
-                            let request = &mut inbound.request;
-                            let Some(refusal) = open
-                                .security
-                                .remove_denied_groups(self.now, request, version)
-                            else {
-                                self.send_security_response(
-                                    index,
-                                    std::mem::take(inbound),
-                                    *response,
-                                );
-                                continue;
-                            };
-                            inbound.slot.connection_access = open.security.access();
-                            open.denied_group_responses.push((inbound.slot, refusal));
-                            last.cached_encoding.clear();
-                        }
-                        Verdict::HangUp(error) => {
-                            if self.listener_kind == ListenerKind::Client
-                                && let Some(notice) = open.security.client_rejection_notice()
-                            {
-                                open.send_close_reason(inbound, notice);
-                            }
-                            *last = RequestDecodeCache::default();
-                            match error {
-                                Some(error) => self.close_unauthorized(index, &error),
-                                None => self.close(index),
-                            }
-                            continue;
-                        }
-                    }
-                    if open.caller.is_provisional() {
-                        open.caller = self.known_voters.identify(open, inbound);
-                        if open.limit_status == ConnectionLimitStatus::Reserved
-                            && let Caller::Observer(_) = open.caller
-                        {
-                            if !self.limits.connections.try_add_connection() {
-                                self.refuse_observer(index);
-                                *last = RequestDecodeCache::default();
-                                continue;
-                            }
-                            open.limit_status = ConnectionLimitStatus::WithinLimit;
-                            self.reserve.remove(index);
-                        }
-                    }
-                    open.attach_verified_identity(inbound);
-                    if let ApiRequest::Produce(request) = &inbound.request
-                        && !request.is_renewal()
-                    {
-                        self.response_pacer
-                            .on_produce(open.last_received_at, inbound.frame_bytes);
-                    }
-                    open.requests_in_flight += 1;
-                    open.in_flight_request_bytes += inbound.frame_bytes;
-                    let origin = Origin {
-                        connection: ConnectionId {
-                            index,
-                            generation: entry.generation,
-                        },
-                        slot: inbound.slot,
-                        version: inbound.header.api_version,
-                        frame_bytes: inbound.frame_bytes,
-                        received: open.last_received_at,
-                    };
-                    if open.protocol_state.may_have_buffered_request()
-                        || open.protocol_state.login().is_some()
-                    {
-                        self.mark_ready(index);
-                    }
-                    self.charge_memory_and_mark_dirty(index);
-                    return Some((origin, &mut places[index as usize % N].last_request.request));
-                }
-                Ok(false) if open.protocol_state.is_checking_password() => {
-                    self.defer_until_password_checked(index)
-                }
-                Ok(false) => {
-                    open.security
-                        .note_login(self.now, open.protocol_state.login());
-                    self.charge_memory_and_mark_dirty(index);
-                }
-                Err(ConnectionError::Login(error)) => self.reject_login_after_delay(index, error),
-                Err(error) => {
-                    *last = RequestDecodeCache::default();
-                    let socket = Arc::clone(&open.socket);
-                    if !self.serve_http(index, &error) {
-                        let reason = self.refuse_http(index, &error);
-                        self.warning_throttles
-                            .log_invalid_request(self.now, &*socket, reason);
-                        self.stats.broken += 1;
-                        self.close(index);
-                    }
-                }
-            }
         }
     }
 

@@ -16,7 +16,7 @@
 
 use super::callers::Caller;
 use super::open::{ConnectionLimitStatus, OpenConnection};
-use super::{ConnectionSet, warnings};
+use super::{ConnectionSet, SetLimits, warnings};
 use quorate_raft::Instant;
 use rustix::net::{RecvFlags, recv};
 use std::cmp::Reverse;
@@ -52,6 +52,26 @@ struct Reserved {
 impl Reserve {
     pub(super) fn remove(&mut self, index: u32) {
         self.entries.retain(|entry| entry.index != index);
+    }
+
+    /// Returns whether a connection may stay once its caller is identified. An observer in the
+    /// reserve may stay only if it can move to a regular slot, and is moved there.
+    pub(super) fn try_admit_caller(
+        &mut self,
+        index: u32,
+        open: &mut OpenConnection,
+        limits: &SetLimits,
+    ) -> bool {
+        if open.limit_status == ConnectionLimitStatus::Reserved
+            && matches!(open.caller, Caller::Observer(_))
+        {
+            if !limits.connections.try_add_connection() {
+                return false;
+            }
+            open.limit_status = ConnectionLimitStatus::WithinLimit;
+            self.remove(index);
+        }
+        true
     }
 }
 
