@@ -2,19 +2,19 @@
 //!
 //! Lines pass through a bounded queue to a writer thread, so logging never blocks an event loop. If
 //! the output stalls (a full pipe, a slow terminal, a stalled disk), the queue fills and further
-//! lines are dropped. A notice with the number of dropped lines appears in their place.
+//! lines are dropped. A notice with the number of dropped lines appears once the queue is empty.
 //!
 //! Only a node uses the queue. Other commands write directly.
 
-use crossbeam_queue::ArrayQueue;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
-use std::panic::PanicHookInfo;
+use std::panic::{PanicHookInfo, catch_unwind};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread::{self, Thread};
+use std::thread;
 use std::time::Duration;
+use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer as FormatWriter;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
@@ -57,112 +57,79 @@ static QUEUE: OnceLock<Queue> = OnceLock::new();
 /// Whether [`say_last`] has ended the output.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// A queued log line and the number of lines dropped immediately before it.
-struct Line {
-    preceding_dropped_lines: u64,
-    bytes: Vec<u8>,
+/// The queue of `tracing-appender`, with the counts that the metrics and [`flush`] need.
+struct Queue {
+    sender: NonBlocking,
+    offered_lines: AtomicU64,
 }
 
-struct Queue {
-    lines: ArrayQueue<Line>,
-    /// The number of dropped lines that have not been reported yet.
-    unreported_dropped_lines: AtomicU64,
-    dropped_total: AtomicU64,
-    queued_total: AtomicU64,
-    written_total: AtomicU64,
-    writer_thread: OnceLock<Thread>,
-}
+/// The number of lines that the writer thread has taken from the queue and tried to write.
+static HANDLED_LINES: AtomicU64 = AtomicU64::new(0);
+/// The number of lines that standard error has refused, for example on a full disk.
+static FAILED_LINES: AtomicU64 = AtomicU64::new(0);
 
 impl Queue {
-    fn new() -> Self {
+    /// Starts the writer thread, which runs for the lifetime of the process.
+    fn start(format: Format) -> Self {
+        let output = Output {
+            format,
+            reported_dropped_lines: 0,
+        };
+        let (sender, guard) = NonBlockingBuilder::default()
+            .buffered_lines_limit(QUEUED_LINES_MAX)
+            .thread_name("logging")
+            .finish(output);
+        // Dropping the guard would stop the thread.
+        std::mem::forget(guard);
         Self {
-            lines: ArrayQueue::new(QUEUED_LINES_MAX),
-            unreported_dropped_lines: AtomicU64::new(0),
-            dropped_total: AtomicU64::new(0),
-            queued_total: AtomicU64::new(0),
-            written_total: AtomicU64::new(0),
-            writer_thread: OnceLock::new(),
+            sender,
+            offered_lines: AtomicU64::new(0),
         }
     }
 
     /// Enqueues a line, or drops it if the queue is full. Never blocks.
-    fn push(&self, bytes: &[u8]) {
-        let preceding_dropped_lines = self.unreported_dropped_lines.swap(0, Ordering::AcqRel);
-        let line = Line {
-            preceding_dropped_lines,
-            bytes: truncate_line(bytes),
-        };
-        match self.lines.push(line) {
-            Ok(()) => {
-                self.queued_total.fetch_add(1, Ordering::AcqRel);
-            }
-            Err(_) => {
-                self.unreported_dropped_lines
-                    .fetch_add(preceding_dropped_lines + 1, Ordering::AcqRel);
-                self.dropped_total.fetch_add(1, Ordering::Relaxed);
-            }
-        }
-        if let Some(writer) = self.writer_thread.get() {
-            writer.unpark();
-        }
+    fn push(&self, line: &[u8]) {
+        self.offered_lines.fetch_add(1, Ordering::AcqRel);
+        // The sender counts a dropped line instead of returning an error.
+        let _ = self.sender.clone().write_all(&truncate_line(line));
     }
 
-    /// Writes all queued lines to `out`, with notices for any dropped lines.
-    fn write_queued_lines(&self, out: &mut impl Write, format: Format) {
-        while let Some(line) = self.lines.pop() {
-            if line.preceding_dropped_lines > 0 {
-                self.write_dropped_lines_notice(out, line.preceding_dropped_lines, format);
-            }
-            if out.write_all(&line.bytes).is_err() {
-                // The disk may be full, for example. Report the loss once writes succeed again.
-                self.unreported_dropped_lines.fetch_add(1, Ordering::AcqRel);
-                self.dropped_total.fetch_add(1, Ordering::Relaxed);
-            }
-            self.written_total.fetch_add(1, Ordering::AcqRel);
-        }
-        let dropped = self.unreported_dropped_lines.swap(0, Ordering::AcqRel);
-        if dropped > 0 {
-            self.write_dropped_lines_notice(out, dropped, format);
-        }
-        let _ = out.flush();
+    /// Returns the number of lines that were dropped because the queue was full.
+    fn overflowed_lines(&self) -> u64 {
+        self.sender.error_counter().dropped_lines() as u64
     }
 
-    /// Writes a notice about dropped lines. If that fails, the count carries over to the next
-    /// notice.
-    fn write_dropped_lines_notice(&self, out: &mut impl Write, dropped: u64, format: Format) {
-        if out
-            .write_all(dropped_lines_notice(dropped, format).as_bytes())
-            .is_err()
-        {
-            self.unreported_dropped_lines
-                .fetch_add(dropped, Ordering::AcqRel);
+    fn waiting_lines(&self) -> u64 {
+        let finished = HANDLED_LINES.load(Ordering::Acquire) + self.overflowed_lines();
+        self.offered_lines.load(Ordering::Acquire) - finished
+    }
+}
+
+/// Standard error, as the writer thread uses it.
+struct Output {
+    format: Format,
+    reported_dropped_lines: u64,
+}
+
+impl Write for Output {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if io::stderr().write_all(line).is_err() {
+            FAILED_LINES.fetch_add(1, Ordering::Relaxed);
         }
+        HANDLED_LINES.fetch_add(1, Ordering::AcqRel);
+        Ok(line.len())
     }
 
-    /// Runs the writer thread for the lifetime of the process.
-    fn run(&self, format: Format) {
-        let _ = self.writer_thread.set(thread::current());
-        let mut out = io::stderr();
-        loop {
-            self.write_queued_lines(&mut out, format);
-            if self.lines.is_empty() {
-                thread::park();
-            }
+    /// Reports the lines that were dropped since the last notice. The writer thread calls this
+    /// whenever it has emptied the queue.
+    fn flush(&mut self) -> io::Result<()> {
+        let dropped = dropped_lines();
+        if dropped > self.reported_dropped_lines {
+            let notice = dropped_lines_notice(dropped - self.reported_dropped_lines, self.format);
+            io::stderr().write_all(notice.as_bytes())?;
+            self.reported_dropped_lines = dropped;
         }
-    }
-
-    fn flush(&self, patience: Duration) {
-        const STEP: Duration = Duration::from_millis(2);
-        let mut waited = Duration::ZERO;
-        while self.written_total.load(Ordering::Acquire) < self.queued_total.load(Ordering::Acquire)
-            && waited < patience
-        {
-            if let Some(writer) = self.writer_thread.get() {
-                writer.unpark();
-            }
-            thread::park_timeout(STEP);
-            waited += STEP;
-        }
+        Ok(())
     }
 }
 
@@ -184,7 +151,7 @@ fn escape_line_breaks(event: &[u8]) -> String {
     text.replace('\n', "\\n").replace('\r', "\\r") + "\n"
 }
 
-/// Formats the notice that replaces dropped lines.
+/// Formats the notice that reports dropped lines.
 fn dropped_lines_notice(dropped: u64, format: Format) -> String {
     let mut at = String::new();
     // Omit the timestamp if the clock cannot be read.
@@ -235,12 +202,10 @@ pub fn start(filter: EnvFilter, format: Format, through_queue: bool) {
         Format::Text => subscriber.init(),
         Format::Json => subscriber.json().flatten_event(false).init(),
     }
-    if through_queue {
-        let thread = thread::Builder::new().name("logging".into());
-        // At a limit of threads, the node's start fails next, and writes its reason directly.
-        if thread.spawn(move || QUEUE.wait().run(format)).is_ok() {
-            QUEUE.get_or_init(Queue::new);
-        }
+    // The queue panics if the process may not have another thread. The node's start then fails
+    // too, and writes its reason directly.
+    if through_queue && let Ok(queue) = catch_unwind(|| Queue::start(format)) {
+        QUEUE.get_or_init(|| queue);
     }
 }
 
@@ -265,23 +230,24 @@ pub fn say_last(line: &str) {
 
 /// Waits up to `patience` for all queued lines to be written.
 pub fn flush(patience: Duration) {
-    if let Some(queue) = QUEUE.get() {
-        queue.flush(patience);
+    const STEP: Duration = Duration::from_millis(2);
+    let mut waited = Duration::ZERO;
+    while waiting_lines() > 0 && waited < patience {
+        thread::park_timeout(STEP);
+        waited += STEP;
     }
 }
 
 /// Returns the number of log lines dropped since startup.
 #[must_use]
 pub fn dropped_lines() -> u64 {
-    let dropped = |queue: &Queue| queue.dropped_total.load(Ordering::Relaxed);
-    QUEUE.get().map_or(0, dropped)
+    QUEUE.get().map_or(0, Queue::overflowed_lines) + FAILED_LINES.load(Ordering::Relaxed)
 }
 
 /// Returns the number of log lines waiting in the queue.
 #[must_use]
 pub fn waiting_lines() -> i64 {
-    let waiting = |queue: &Queue| i64::try_from(queue.lines.len()).unwrap_or(i64::MAX);
-    QUEUE.get().map_or(0, waiting)
+    QUEUE.get().map_or(0, Queue::waiting_lines).cast_signed()
 }
 
 /// Writes a panic message like Rust's default hook, but through the logging queue, so that a
@@ -303,47 +269,12 @@ pub fn tell_panic(info: &PanicHookInfo<'_>) {
 mod tests {
     use super::*;
 
-    fn written(queue: &Queue) -> String {
-        let mut out = Vec::new();
-        queue.write_queued_lines(&mut out, Format::Text);
-        String::from_utf8(out).unwrap()
-    }
-
     #[test]
     fn line_break_in_a_name_cannot_forge_a_log_line() {
         assert_eq!(
             escape_line_breaks(b"CN=a\r\nINFO b\n"),
             "CN=a\\r\\nINFO b\n"
         );
-    }
-
-    #[test]
-    fn queued_log_lines_are_written_in_order() {
-        let queue = Queue::new();
-        queue.push(b"one\n");
-        queue.push(b"two\n");
-        assert_eq!(written(&queue), "one\ntwo\n");
-        assert_eq!(written(&queue), "");
-    }
-
-    #[test]
-    fn dropped_lines_are_reported_at_the_position_of_the_gap() {
-        let queue = Queue::new();
-        for number in 0..QUEUED_LINES_MAX + 7 {
-            queue.push(format!("{number}\n").as_bytes());
-        }
-        // Free one slot in the queue.
-        assert!(queue.lines.pop().is_some());
-        queue.push(b"later\n");
-        queue.push(b"dropped as well\n");
-        let text = written(&queue);
-        let lines: Vec<_> = text.lines().collect();
-        let end = lines.len();
-        assert_eq!(lines[end - 4], (QUEUED_LINES_MAX - 1).to_string());
-        assert!(lines[end - 3].contains("WARN quorate::logging: 7 log lines are missing here"));
-        assert_eq!(lines[end - 2], "later");
-        assert!(lines[end - 1].contains("1 log lines are missing here"));
-        assert_eq!(queue.dropped_total.load(Ordering::Relaxed), 8);
     }
 
     #[test]
