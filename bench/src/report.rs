@@ -127,8 +127,8 @@ pub(crate) struct Arguments {
     date: String,
 }
 
-fn today() -> String {
-    time::UtcDateTime::now().date().to_string()
+pub(crate) fn today() -> String {
+    jiff::Timestamp::now().strftime("%F").to_string()
 }
 
 /// Writes a report, and prints the path of its page.

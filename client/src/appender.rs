@@ -11,7 +11,7 @@ use crate::lock::Lock;
 use crate::pipeline::{
     Append, Chunk, ChunkWriter, CommitTracker, Fence, Pipelines, WriteClass, WriteQueue,
 };
-use crate::records::now_unix_ms;
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BATCH_BYTES_MAX, Codec, Header, NewRecord};
 use std::collections::VecDeque;
 use std::fmt;
@@ -176,7 +176,7 @@ impl Appender {
         headers: &[Header<'_>],
     ) -> Result<u64, AppendError> {
         let record = NewRecord {
-            timestamp: now_unix_ms(),
+            timestamp: unix_ms(),
             key,
             value,
             headers,

@@ -1,8 +1,8 @@
 //! Argument and result types of the key-value API.
 
 use crate::key_error::KeyError;
-use crate::records::now_unix_ms;
 use bytes::Bytes;
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{
     BATCH_BYTES_MAX, BatchBuilder, BatchError, BatchHeader, Decompressor, Header, NewRecord,
     TTL_HEADER, TTL_RANGE_MS,
@@ -201,7 +201,7 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), KeyError> {
 }
 
 pub(crate) fn build_write_batch(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
-    let timestamp = now_unix_ms();
+    let timestamp = unix_ms();
     let size: usize = writes.iter().map(Write::size).sum();
     let mut builder =
         BatchBuilder::with_capacity(size.min(BATCH_BYTES_MAX) + TYPICAL_WRITE_OVERHEAD_BYTES);

@@ -2,11 +2,11 @@
 
 use crate::FetchResult;
 use bytes::Bytes;
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{
     BatchBuilder, BatchError, BatchHeader, Decompressor, NewRecord, Record, batches, keyed_records,
 };
 use quorate_types::Offset;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Builds a batch with one record per value, stamped with the current time. A batch commits
 /// atomically. Use [`BatchBuilder`] for keys, headers or custom timestamps.
@@ -14,7 +14,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Without values the result is empty, and appending it is an error.
 #[must_use]
 pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
-    let now_ms = now_unix_ms();
+    let now_ms = unix_ms();
     let mut values = values.into_iter();
     let Some(first) = values.next() else {
         return Bytes::new();
@@ -60,14 +60,6 @@ pub fn read_records(
         next = next.max(header.end_offset());
     }
     Ok(next)
-}
-
-#[allow(clippy::disallowed_methods)] // runs in the application, not on an event loop
-pub(crate) fn now_unix_ms() -> i64 {
-    let elapsed = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Returns whether a record of `batch` has a header whose name `is_wanted`. A malformed batch has

@@ -6,8 +6,8 @@ use crate::measure::tasks::{self, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
 use quorate_client::{Client, ClientBuilder, Offset, batch};
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BatchBuilder, Codec, NewRecord, compress_batch};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 pub(crate) enum Call {
@@ -72,7 +72,7 @@ async fn append(client: &Client, plan: &Plan, codecs: &[Codec]) -> Outcome<Laten
 }
 
 fn build_compressed_batch(key: Option<&[u8]>, value: &[u8], codec: Codec) -> Outcome<Vec<u8>> {
-    let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
+    let now = unix_ms();
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord {
         key,

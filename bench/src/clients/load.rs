@@ -9,6 +9,7 @@ use crate::measure::machine::new_ring;
 use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::ErrorCode;
 use quorate_ring::{Completion, CompletionKind, Ring, Wait};
@@ -20,7 +21,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// The size of each connection's receive buffer.
 const RECEIVE_BYTES: usize = 64 << 10;
@@ -153,7 +154,7 @@ pub(crate) fn collect_commits(leader: &Leader, plan: &Plan) -> Outcome<Vec<Commi
 
 /// Builds a batch of one record whose value has `record_size` bytes.
 pub(crate) fn build_batch(key: Option<&[u8]>, record_size: usize) -> Outcome<Vec<u8>> {
-    let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
+    let now = unix_ms();
     let value: Vec<u8> = (0..record_size).map(|at| at as u8).collect();
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord {

@@ -16,6 +16,7 @@ use crate::measure::meter::bytes_written;
 use crate::measure::tasks::retry;
 use crate::measure::{Outcome, Plan};
 use quorate::dev::certs::Authority;
+use quorate_format::wall_clock::unix_secs;
 use quorate_runtime::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, poll_until};
@@ -25,7 +26,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 use std::{env, fs};
 
 const VOTERS: u16 = 3;
@@ -455,8 +456,7 @@ const CLIENT_CONFIG_FILE: &str = "client.properties";
 
 /// Adds a TLS listener to each voter, and writes the matching client settings.
 fn add_tls_listeners(voters: &mut Voters, directory: &Path) -> Outcome<()> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-    let authority = Authority::open(directory, now.as_secs())?;
+    let authority = Authority::open(directory, unix_secs())?;
     let certificate = authority.issue("node", &["127.0.0.1".to_owned()], 30)?;
     let trusted = authority.path();
     let settings = format!(

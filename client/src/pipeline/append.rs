@@ -5,8 +5,9 @@ use super::form::MergePolicy;
 use super::queue::Request;
 use crate::entries::{WRITE_TOO_LARGE_ERROR, Write, build_write_batch, check_key};
 use crate::key_error::KeyError;
-use crate::records::{builder_with_record, has_header, now_unix_ms};
+use crate::records::{builder_with_record, has_header};
 use bytes::Bytes;
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, Codec, NewRecord,
     is_condition_header, keyed_records, validate_and_detect_conditions,
@@ -65,7 +66,7 @@ impl Append {
         check_key(key)?;
         let builder = builder_with_record(NewRecord {
             key: Some(key),
-            ..NewRecord::value(now_unix_ms(), value)
+            ..NewRecord::value(unix_ms(), value)
         });
         if builder.size() > BATCH_BYTES_MAX {
             return Err(WRITE_TOO_LARGE_ERROR);

@@ -5,9 +5,9 @@
 //! learned from the quorum. Files written by Kafka can be read, and unknown keys are ignored, as in
 //! Kafka. This module does not decide whether a node may start.
 
+use jiff::Timestamp;
 pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
 use quorate_storage::{Disk, FileDisk, replace_file, write_and_fsync};
-use time::UtcDateTime;
 
 /// The name of the marker file that prevents an embedded node from restarting after its state
 /// machine has diverged.
@@ -223,16 +223,8 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
 /// `Mon Nov 30 16:47:11 UTC 2026`.
 #[must_use]
 pub fn java_date(unix_s: u64) -> String {
-    let at = i64::try_from(unix_s)
-        .ok()
-        .and_then(|s| UtcDateTime::from_unix_timestamp(s).ok());
-    let at = at.unwrap_or(UtcDateTime::MAX);
-    let weekday = at.weekday().to_string();
-    let month = at.month().to_string();
-    let day = at.day();
-    let (hour, minute, second) = at.as_hms();
-    let year = at.year();
-    format!("{weekday:.3} {month:.3} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
+    let at = Timestamp::from_second(unix_s.cast_signed()).unwrap_or(Timestamp::MAX);
+    at.strftime("%a %b %d %H:%M:%S UTC %Y").to_string()
 }
 
 #[cfg(test)]

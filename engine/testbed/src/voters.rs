@@ -6,6 +6,7 @@ use crate::network::Network;
 use crate::settings::Settings;
 use crate::timeouts::SKIP_BOOTSTRAP_WAIT;
 use quorate_client::blocking_client::BlockingClient;
+use quorate_format::wall_clock::unix_ms;
 use quorate_raft::{Epoch, NodeId};
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::error::Error;
@@ -14,7 +15,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The default topic name of the replicated log.
 pub const TOPIC: &str = "__cluster_metadata";
@@ -214,8 +215,7 @@ impl Voters {
     pub fn start(&mut self, id: NodeId) -> io::Result<()> {
         let mut command = self.node_command(id);
         command.stdin(Stdio::null()).stdout(Stdio::null());
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        self.node_mut(id).last_start_unix_ms = now.map_or(0, |now| now.as_millis() as i64);
+        self.node_mut(id).last_start_unix_ms = unix_ms();
         self.spawn(id, &mut command)
     }
 

@@ -42,6 +42,7 @@ mod ttl;
 mod varint;
 mod voter_holders;
 mod voters;
+pub mod wall_clock;
 
 pub use access::{
     AccessControlEdit, AccessControlTable, access_edits_in_batch, build_access_edits_batch,

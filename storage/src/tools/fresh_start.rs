@@ -15,12 +15,13 @@ use crate::log::state_file::{
     LOG_IDENTITY_FILE_NAME, create_log_format_file, write_quorum_state,
     write_quorum_state_without_voters,
 };
+use quorate_format::wall_clock::unix_ms;
 use quorate_raft::{
     ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch, RestoreGapState,
     ms_until_clock_passes_epoch, restore_position_from_clock,
 };
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The default number of offsets to skip after a restore, so that the offsets of lost records are
 /// not reused. It equals 11 days of writes at a million records per second.
@@ -52,7 +53,7 @@ impl GapRule {
     /// host's clock.
     #[must_use]
     pub fn fixed_or_clock_based(offsets: Option<i64>) -> Self {
-        offsets.map_or_else(|| Self::Clock { wall_ms: wall_ms() }, Self::Offsets)
+        offsets.map_or_else(|| Self::Clock { wall_ms: unix_ms() }, Self::Offsets)
     }
 
     /// Returns the start of the new log after an old log that ends at `end`, or `None` if offsets
@@ -70,16 +71,10 @@ impl GapRule {
     #[allow(clippy::disallowed_methods)] // a command that runs offline
     pub fn wait_for_clock_to_pass_start(self, start: OffsetAndEpoch) {
         if let Self::Clock { .. } = self {
-            let left_ms = ms_until_clock_passes_epoch(start.epoch, wall_ms());
+            let left_ms = ms_until_clock_passes_epoch(start.epoch, unix_ms());
             std::thread::sleep(Duration::from_millis(left_ms));
         }
     }
-}
-
-#[allow(clippy::disallowed_methods)] // no loop runs yet
-fn wall_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis().try_into().unwrap_or(i64::MAX))
 }
 
 fn log_start_after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {

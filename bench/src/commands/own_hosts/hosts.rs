@@ -406,7 +406,7 @@ impl Session<'_> {
             "Measured on {} with {}. The voters had the defaults of quorate start, except for a \
              retention of {} MiB, which excludes conditional writes{changes}. The first host was \
              made the leader.",
-            time::UtcDateTime::now().date(),
+            crate::report::today(),
             hosts[0].info.version,
             fleet::RETENTION_BYTES >> 20
         ));

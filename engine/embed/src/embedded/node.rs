@@ -6,6 +6,7 @@ use super::lifecycle::Lifecycle;
 use super::start_error::StartError;
 use super::threads;
 use quorate_client::{Client, ClientOptions};
+use quorate_format::wall_clock::unix_ms;
 use quorate_runtime::link::{APPLICATION_STOP_REASON, NodeChannels};
 use quorate_runtime::machine::file_system::FileSystem;
 use quorate_state::driver::{
@@ -16,7 +17,6 @@ use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A call that has not been submitted, with the handle for its result.
 type PreparedCall<T> = Result<(Call, Pending<T>), Error>;
@@ -163,12 +163,8 @@ impl<S: StateMachine> Node<S> {
         version: u16,
         proposal: &Proposal<'_>,
     ) -> PreparedCall<Applied<S::Output>> {
-        #[allow(clippy::disallowed_methods)] // the time of the call
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
         let factory = &self.inner.call_factory;
-        factory.propose::<S>(proposal, version, now.as_millis() as i64)
+        factory.propose::<S>(proposal, version, unix_ms())
     }
 
     /// Performs a linearizable read, on any node. `read` sees every proposal that any node applied

@@ -6,12 +6,13 @@
 
 use super::CliError;
 use super::args::{AppendArgs, BootstrapAddresses};
-use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::error::Failure;
 use super::interruption::InterruptHandler;
 use super::output::Output;
 use bytes::Bytes;
 use quorate_client::{AppendError, Appender, Client, Committed, KeyError};
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
 use quorate_raft::Offset;
 use quorate_wire::ListenerKind;

@@ -12,7 +12,7 @@ use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
 use std::sync::OnceLock;
 use std::thread;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The time after which a command stops retrying. It covers an election or a node restart, yet
 /// suits interactive use.
@@ -151,13 +151,4 @@ fn builder(
         .options(options)
         .search(search)
         .security(client_security())
-}
-
-/// Returns the current time in milliseconds since the Unix epoch.
-#[allow(clippy::disallowed_methods)] // commands may read the real clock
-pub(super) fn unix_ms() -> i64 {
-    let elapsed = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
 }

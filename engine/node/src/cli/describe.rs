@@ -2,11 +2,12 @@
 
 use super::CliError;
 use super::args::{BootstrapAddresses, DescribeArgs};
-use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::output::Output;
 use super::voters::{format_target_voters, promotion_wait_reason};
 use crate::logging;
 use quorate_client::{Search, TargetInfo, TargetWait};
+use quorate_format::wall_clock::unix_ms;
 use quorate_observe::admin::ProblemJson;
 use quorate_observe::latency::LatencyReport;
 use quorate_raft::{DirectoryId, NodeId};

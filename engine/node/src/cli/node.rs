@@ -13,6 +13,7 @@ use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
 };
 use quorate_config::{ServerConfig, meta_properties, uuid};
+use quorate_format::wall_clock::unix_secs;
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_runtime::machine::file_system::FileSystem;
 use quorate_runtime::machine::{io_engine, mount};
@@ -25,7 +26,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, getppid, kill_process, pidfd_open};
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use std::{fs, thread};
 
 /// The maximum time to wait for a running `quorate dev` to start a new voter.
@@ -45,7 +46,7 @@ pub(super) fn format_data_dir(args: &FormatArgs) -> Result<(), CliError> {
     let request = FormatRequest {
         cluster_id: args.cluster_id.as_deref(),
         ignore_formatted: args.ignore_formatted,
-        now_s: unix_time_secs(),
+        now_s: unix_secs(),
     };
     check_file_system(&config)?;
     mount::warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);
@@ -229,7 +230,7 @@ pub(super) fn run_dev_quorum(args: DevArgs, logging: VoterLogging) -> Result<(),
         base_port: args.base_port,
         json: args.json,
         logging,
-        now_s: unix_time_secs(),
+        now_s: unix_secs(),
     };
     if args.add_voter {
         return add_dev_voter(&options);
@@ -340,10 +341,4 @@ fn exit_with_parent(parent: i32) -> Result<(), CliError> {
     let thread = thread::Builder::new().name("parent-watch".into());
     thread.spawn(watch)?;
     Ok(())
-}
-
-#[allow(clippy::disallowed_methods)] // commands may read the real clock
-pub(super) fn unix_time_secs() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
-    elapsed.map_or(0, |elapsed| elapsed.as_secs())
 }

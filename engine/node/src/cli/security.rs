@@ -11,7 +11,6 @@ mod nodes;
 
 use super::CliError;
 use super::args::{AclCommand, CertsArgs, RuleArgs, UserArgs, UserCommand};
-use super::node::unix_time_secs;
 use super::output::print_lines;
 use crate::dev::certs::Authority;
 pub(super) use copy::copy_user_and_acl_files;
@@ -19,6 +18,7 @@ pub(super) use log::migrate_files_to_log;
 use nodes::list_from_any_node;
 use quorate_client::Client;
 use quorate_client::access::{exactly, list_rules, list_users, listed_user};
+use quorate_format::wall_clock::unix_secs;
 use quorate_security::change::user_changes_from_request;
 use quorate_security::{
     Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, Users, change_file,
@@ -201,7 +201,7 @@ fn change_acl_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
 
 /// Runs `quorate certs`, which issues node and client certificates and creates a CA if necessary.
 pub(super) fn run_certs_command(args: &CertsArgs) -> Result<(), CliError> {
-    let authority = Authority::open(&args.dir, unix_time_secs())?;
+    let authority = Authority::open(&args.dir, unix_secs())?;
     let mut lines = vec![format!(
         "{} is what nodes and clients trust",
         authority.path().display()

@@ -6,12 +6,13 @@
 use super::CliError;
 use super::args::{BootstrapAddresses, InspectArgs, SaveArgs};
 use super::backup_source::BackupSource;
-use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::error::{Failure, invalid_request};
 use super::output::Output;
 use quorate_archive::progress::Meter;
 use quorate_client::{Client, Search};
 use quorate_config::meta_properties::java_date;
+use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BatchHeader, StateMachineBatch};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_security::BackupAccessSummary;

@@ -13,6 +13,7 @@ use super::status::{self, QuorumStatus, SharedVoterAddresses, SupervisorEvent};
 use super::table::{self, ProcessExit, VoterRow, describe_node};
 use super::voter::{VoterProcess, describe_exit_status};
 use super::{DevError, DevOptions, VoterLogging, secure};
+use quorate_format::wall_clock::unix_ms;
 use quorate_raft::{Epoch, NodeId};
 use quorate_storage::OnlyForTrials;
 use rustix::process::Signal;
@@ -24,7 +25,7 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 /// The maximum time to wait for the first leader with `--json`, so that a calling script does not
@@ -518,12 +519,4 @@ fn is_signal_ignored(signal: i32) -> bool {
 #[allow(clippy::disallowed_methods)] // the supervisor may read the real clock
 fn now() -> Instant {
     Instant::now()
-}
-
-#[allow(clippy::disallowed_methods)] // the supervisor may read the real clock
-fn unix_ms() -> i64 {
-    let elapsed = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
 }

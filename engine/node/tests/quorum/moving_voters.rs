@@ -6,9 +6,10 @@ use crate::common::{
     Background, Load, TestResult, WAIT_TIMEOUT, checks_latency, fault_voters, pause, read_all, run,
     wait_for,
 };
+use quorate_format::wall_clock::unix_ms;
 use quorate_testbed::Voters;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// The default number of reassignments. The environment variable `ROUNDS` overrides it.
 const ROUNDS: usize = 2;
@@ -47,11 +48,6 @@ fn fetches(voters: &Voters, id: i32, since_ms: i64) -> bool {
     let is_back = |at: i64| at > since_ms;
     leader.leader_id == id
         || replicas.any(|one| one.replica_id == id && is_back(one.last_fetch_timestamp))
-}
-
-fn unix_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    i64::try_from(now.expect("after 1970").as_millis()).expect("a time")
 }
 
 /// Returns whether the voter set is `wanted` and no reassignment is in progress.

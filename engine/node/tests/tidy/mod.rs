@@ -324,6 +324,7 @@ fn replica_crate_uses_no_thread_file_socket_or_ring() {
             "quorate_ring",
             "quorate_client",
             "getrandom",
+            "wall_clock::",
             "::now()",
         ] {
             assert!(!text.contains(word), "{} uses {word}", path.display());

@@ -6,6 +6,7 @@
 
 use super::verifier::Verifier;
 use quorate_client::blocking_client::BlockingClient;
+use quorate_format::wall_clock::unix_ms;
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_sim::internal::{Batches, Produced, Rng, Violation};
 use quorate_storage::sequence_after;
@@ -18,7 +19,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle, sleep};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The request timeout of a client.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
@@ -154,7 +155,7 @@ impl Producer {
         while !self.is_stop_requested() {
             let produced = self
                 .lock_batch_generator()
-                .next(self.client_index, wall_ms());
+                .next(self.client_index, unix_ms());
             self.verifier.on_batch_sent(&produced, false);
             self.send(&produced);
             sleep(Duration::from_millis(self.rng.below(SEND_INTERVAL_MS_MAX)));
@@ -171,7 +172,7 @@ impl Producer {
             let numbers = (id, epoch, sequence);
             let produced =
                 self.lock_batch_generator()
-                    .next_numbered(self.client_index, wall_ms(), numbers);
+                    .next_numbered(self.client_index, unix_ms(), numbers);
             sequence = sequence_after(sequence, i32::try_from(produced.records).expect("few"));
             self.verifier.on_batch_sent(&produced, true);
             while !self.send(&produced) && !self.is_stop_requested() {}
@@ -350,11 +351,4 @@ fn send_request(
     let response = client.ask(request)?;
     *connection = Some(client);
     Ok(response)
-}
-
-fn wall_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("after 1970");
-    i64::try_from(since.as_millis()).expect("not for ages")
 }

@@ -7,7 +7,7 @@ use super::unswitched::missing::SecurityFileSet;
 use crate::SecurityError;
 use crate::login::users::{UserChange, Users, apply_user_changes, format_timestamp_comments};
 use crate::node::rules::{apply_rule_changes, parse_rules};
-use crate::tls::stores::now_ms;
+use quorate_format::wall_clock::unix_ms;
 use quorate_properties::text_of;
 use quorate_storage::{FileDisk, replace_file};
 use std::fs::{self, File, TryLockError};
@@ -70,7 +70,7 @@ pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
     let loaded = SecurityFileSet::read_from_data_dir(parent_directory(path));
     // A node compares this time with that of the user's last change in the log.
     let times = match change {
-        Change::Users(changes) => format_timestamp_comments(changes, now_ms()),
+        Change::Users(changes) => format_timestamp_comments(changes, unix_ms()),
         Change::Rules(..) => String::new(),
     };
     rewrite_file(

@@ -5,13 +5,13 @@ use super::rules::CertificateRules;
 use super::{own_chain, pem};
 use crate::SecurityError;
 use crate::files::Files;
+use quorate_format::wall_clock::unix_ms;
 use quorate_properties::text_of;
 use rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A callback that returns the value of a configuration key, if it is set.
 pub type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
@@ -288,16 +288,7 @@ fn read_identity(
 
 /// Returns the Unix time in seconds.
 pub(crate) fn now_s() -> i64 {
-    now_ms() / 1000
-}
-
-/// Returns the Unix time in milliseconds.
-#[allow(clippy::disallowed_methods)] // certificate and file times use the wall clock
-pub(crate) fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    })
+    unix_ms() / 1000
 }
 
 fn read_trust_store(

@@ -1,9 +1,9 @@
 //! `quorate archive prune`, and the pruning at the end of `quorate archive update`.
 
-use crate::cli::connect::unix_ms;
 use crate::cli::error::{CliError, invalid_request};
 use crate::cli::output::{ignore_broken_pipe, print_lines};
 use quorate_archive::{ArchiveWriter, Catalog, SHORT_PERIOD};
+use quorate_format::wall_clock::unix_ms;
 use std::path::Path;
 use std::time::Duration;
 

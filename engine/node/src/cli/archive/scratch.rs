@@ -7,7 +7,6 @@
 use super::moment::{plan_moment, read_catalog};
 use super::users::omits_users;
 use crate::cli::args::MomentArgs;
-use crate::cli::connect::unix_ms;
 use crate::cli::error::{CliError, Failure};
 use crate::cli::output::Output;
 use crate::dev::certs::Authority;
@@ -15,6 +14,7 @@ use crate::host::{run_node, signals};
 use quorate_archive::RestorePlan;
 use quorate_config::sources::Sources;
 use quorate_format::Cleanup;
+use quorate_format::wall_clock::unix_ms;
 use quorate_raft::Offset;
 use quorate_runtime::start::restore::restore_if_needed;
 use quorate_runtime::start::server::Purpose;

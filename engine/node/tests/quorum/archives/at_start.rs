@@ -4,18 +4,19 @@
 use super::Archive;
 use super::users::{WITH_ACLS, WITHOUT_LOGINS, add_user, voter_with_users};
 use crate::common::{Started, TestResult};
+use quorate_format::wall_clock::unix_secs;
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 const ALL: [u16; 3] = [1, 2, 3];
 
 /// Returns the flags that restore the newest state which `archive` has now.
 fn flags_for_now(archive: &Archive, nodes: &Started) -> [String; 2] {
-    let now = || Some(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs());
-    let begun = now();
-    let later = nodes.wait_for("the next second", || now().filter(|_| now() > begun));
+    let begun = unix_secs();
+    let later = nodes.wait_for("the next second", || {
+        Some(unix_secs()).filter(|now| *now > begun)
+    });
     let place = format!("--from-archive={}", archive.dir);
     [place, format!("--time=@{later}")]
 }

@@ -8,11 +8,11 @@ use super::RaftLoop;
 use crate::thread_group;
 use quorate_config::meta_properties::Meta;
 use quorate_config::uuid;
+use quorate_format::wall_clock::unix_secs;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{HistoryId, Role};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The data directory, as long as its meta.properties has no cluster id.
 #[derive(Debug, Default)]
@@ -78,7 +78,7 @@ fn cluster_id_from_history(history: HistoryId) -> String {
 }
 
 fn persist_cluster_id(dir: PathBuf, id: String) {
-    let write = move || match Meta::adopt_cluster(&dir, &id, unix_time_secs()) {
+    let write = move || match Meta::adopt_cluster(&dir, &id, unix_secs()) {
         Ok(()) => tracing::info!("this node belongs to cluster {id}"),
         Err(error) => tracing::warn!(
             "cannot write cluster id {id} to meta.properties in {}: {error}. The node tries again \
@@ -87,10 +87,4 @@ fn persist_cluster_id(dir: PathBuf, id: String) {
         ),
     };
     let _ = thread_group::spawn("cluster", write);
-}
-
-#[allow(clippy::disallowed_methods)] // only for people who read the file
-fn unix_time_secs() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.unwrap_or_default().as_secs()
 }
