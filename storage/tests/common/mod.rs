@@ -2,6 +2,7 @@
 #![allow(dead_code)] // each test binary uses only some of the helpers
 
 use bytes::Bytes;
+use fastrand::Rng;
 use quorate_format::{BatchBuilder, BatchHeader, NewRecord, batches};
 use quorate_raft::{Epoch, Generation, Offset};
 use quorate_storage::sim_disk::SimDisk;
@@ -16,28 +17,6 @@ pub const TOPIC: [u8; 16] = [7; 16];
 
 /// The quorum epoch passed to recovery. It is higher than the epoch of any test batch.
 pub const QUORUM_EPOCH: Epoch = Epoch(1_000_000);
-
-/// A seeded pseudorandom number generator (SplitMix64).
-#[derive(Clone)]
-pub struct Rng(pub u64);
-
-impl Rng {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
-    }
-
-    pub fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound as u64) as usize
-    }
-
-    pub fn chance(&mut self, percent: usize) -> bool {
-        self.below(100) < percent
-    }
-}
 
 pub fn dir() -> PathBuf {
     PathBuf::from("/log/topic-0")
@@ -58,10 +37,8 @@ pub fn config(segment_bytes: u64) -> LogConfig {
 /// Builds a single-record batch of exactly `size` bytes, with contents derived from `tag`.
 pub fn batch(base: Offset, epoch: Epoch, size: usize, tag: u64) -> StampedBatch {
     let mut value = vec![0; size];
-    let mut rng = Rng(tag);
-    value
-        .iter_mut()
-        .for_each(|byte| *byte = rng.next() as u8 | 1);
+    let mut rng = Rng::with_seed(tag);
+    value.iter_mut().for_each(|byte| *byte = rng.u8(..) | 1);
     for overhead in 60..90 {
         let Some(len) = size.checked_sub(overhead) else {
             break;

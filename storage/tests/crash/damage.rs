@@ -4,7 +4,8 @@ use super::disk::{Mistake, TestDisk};
 use super::host::start;
 use super::model::{Model, end_of, rng};
 use super::script::{Script, run, small};
-use crate::common::{Rng, all_files, dir};
+use crate::common::{all_files, dir};
+use fastrand::Rng;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -133,9 +134,9 @@ impl Damage {
     fn all(len: usize, step: usize, rng: &mut Rng) -> Vec<Self> {
         let step = if len < 2000 { step.min(3) } else { step };
         let mut all = Vec::new();
-        let first = rng.below(step).min(len.saturating_sub(1));
+        let first = rng.usize(..step).min(len.saturating_sub(1));
         for position in (first..len).step_by(step) {
-            let mask = 1 << rng.below(8);
+            let mask = 1 << rng.usize(..8);
             all.push(Self::Bit { position, mask });
         }
         let blocks = (0..len).step_by(4096);

@@ -35,7 +35,7 @@ fn survives(script: &Script, what: &str, arm: impl Fn(&TestDisk)) -> bool {
             1 => image.sim.crash_keeping(JOURNAL, &mut |_| false),
             _ => image
                 .sim
-                .crash_keeping(any_order(), &mut |_| rng.chance(50)),
+                .crash_keeping(any_order(), &mut |_| rng.usize(..100) < 50),
         }
         if let Err(violation) = check_image(&model, image, &mut rng) {
             let name = &script.name;

@@ -6,7 +6,8 @@
 
 use super::disk::{Mistake, TestDisk};
 use super::model::Violation;
-use crate::common::{Rng, dir};
+use crate::common::dir;
+use fastrand::Rng;
 use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
 use quorate_storage::{
@@ -124,7 +125,7 @@ impl Host {
     /// Advances a random in-flight task by one step. Returns `None` if the writer is idle.
     pub fn step(&mut self, rng: &mut Rng) -> Option<Result<Option<LogEvent>, StorageError>> {
         // A real node does this about once a second.
-        if rng.chance(10) {
+        if rng.usize(..100) < 10 {
             self.writer.note_end();
             let choices = [
                 ZeroFillPolicy::Write,
@@ -138,7 +139,7 @@ impl Host {
         if self.tasks.is_empty() {
             return None;
         }
-        let index = rng.below(self.tasks.len());
+        let index = rng.usize(..self.tasks.len());
         Some(self.step_of(index, rng))
     }
 
@@ -190,7 +191,8 @@ impl Host {
     fn advance(&mut self, group: &mut GroupTask, rng: &mut Rng) {
         let io = &group.io;
         let is_early = self.disk.mistake == Some(Mistake::FlushOvertakesWrite);
-        let writes_data = !group.is_data_written && (group.is_mark_written || rng.chance(50));
+        let writes_data =
+            !group.is_data_written && (group.is_mark_written || rng.usize(..100) < 50);
         if is_early && group.is_mark_written && !group.is_data_written {
             let flushed = io.file.sync_data();
             group.flushed = Some(flushed.and_then(|()| self.write_data(io)));

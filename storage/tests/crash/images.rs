@@ -8,7 +8,8 @@ use super::disk::{Mistake, TestDisk};
 use super::host::{Host, VOTERS, start};
 use super::model::{Model, Violation, rng};
 use super::script::{Script, check_recovered, run, small};
-use crate::common::{Rng, all_files, batch, dir};
+use crate::common::{all_files, batch, dir};
+use fastrand::Rng;
 use quorate_raft::{ElectionState, Epoch, Offset};
 use quorate_storage::sim_disk::{CrashRules, EntryOrder};
 use quorate_storage::write_quorum_state;
@@ -112,17 +113,17 @@ impl Survival {
             Self::Only(kept) => sim.crash_keeping(any_order(), &mut |_| count() == kept),
             Self::AllBut(lost) => sim.crash_keeping(any_order(), &mut |_| count() != lost),
             Self::ByChance { seed } => {
-                let mut rng = Rng(seed);
+                let mut rng = Rng::with_seed(seed);
                 let rules = CrashRules {
-                    sector_bytes: if rng.chance(50) { 512 } else { 4096 },
-                    entries: if rng.chance(50) {
+                    sector_bytes: if rng.usize(..100) < 50 { 512 } else { 4096 },
+                    entries: if rng.usize(..100) < 50 {
                         EntryOrder::Journal
                     } else {
                         EntryOrder::Any
                     },
                 };
-                let percent = [10, 50, 50, 90][rng.below(4)];
-                sim.crash_keeping(rules, &mut |_| rng.chance(percent));
+                let percent = [10, 50, 50, 90][rng.usize(..4)];
+                sim.crash_keeping(rules, &mut |_| rng.usize(..100) < percent);
             }
         }
     }
@@ -134,13 +135,13 @@ fn survivals(disk: &TestDisk, budget: &Budget, rng: &mut Rng) -> Vec<Survival> {
         Survival::Nothing,
         Survival::Everything,
     ];
-    all.extend((0..budget.by_chance).map(|_| Survival::ByChance { seed: rng.next() }));
+    all.extend((0..budget.by_chance).map(|_| Survival::ByChance { seed: rng.u64(..) }));
     let parts = parts(disk);
     let chosen = |rng: &mut Rng| -> Vec<usize> {
         if parts <= budget.singles {
             return (0..parts).collect();
         }
-        (0..budget.singles).map(|_| rng.below(parts)).collect()
+        (0..budget.singles).map(|_| rng.usize(..parts)).collect()
     };
     all.extend(chosen(rng).into_iter().map(Survival::Only));
     all.extend(chosen(rng).into_iter().map(Survival::AllBut));
@@ -157,7 +158,7 @@ pub fn explore(
 ) -> Result<(), Violation> {
     let operations = run(script, mistake, None)?.disk.sim.operations();
     let mut rng = rng(script.seed, 3);
-    let mut at = rng.next() % budget.crash_interval;
+    let mut at = rng.u64(..budget.crash_interval);
     while at < operations {
         let ran = run(script, mistake, Some(at))?;
         tally.cuts += 1;
@@ -172,7 +173,7 @@ pub fn explore(
             let image = ran.disk.duplicate();
             survival.befall(&image);
             let told = |error| format!("{}: cut at {at}, {survival:?}: {error}", script.name);
-            if index < budget.recoveries || rng.chance(budget.recoveries) {
+            if index < budget.recoveries || rng.usize(..100) < budget.recoveries {
                 cut.check_cut_recoveries(&image, &mut rng, tally)
                     .map_err(told)?;
             }
@@ -199,7 +200,7 @@ pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), 
     again.candidates = vec![history_of(&found)];
     again.min_log_end = host.log_end;
     again.elections = vec![host.election];
-    if rng.chance(30) {
+    if rng.usize(..100) < 30 {
         let (added, election) = append_one(host, rng)?;
         found.push(added);
         again.elections = vec![election];
@@ -207,10 +208,10 @@ pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), 
         again.min_log_end += 1;
     }
     let sim = &image.sim;
-    let survival = rng.below(3);
+    let survival = rng.usize(..3);
     match survival {
         0 => sim.crash_keeping(JOURNAL, &mut |_| false),
-        1 => sim.crash_keeping(any_order(), &mut |_| rng.chance(50)),
+        1 => sim.crash_keeping(any_order(), &mut |_| rng.usize(..100) < 50),
         _ => {}
     }
     let host = start(&image, &small()).map_err(|text| format!("at the second start: {text}"))?;
@@ -230,7 +231,7 @@ impl CrashPoint<'_> {
         let whole = image.duplicate();
         start(&whole, &small()).map_err(|text| refused(&whole, &text))?;
         let operations = whole.sim.operations();
-        let mut at = before + rng.next() % self.budget.recovery_cut_every;
+        let mut at = before + rng.u64(..self.budget.recovery_cut_every);
         while at < operations {
             let cut = image.duplicate();
             cut.sim.crash_after(at);
@@ -241,8 +242,8 @@ impl CrashPoint<'_> {
             let survivals = [
                 Survival::Nothing,
                 Survival::Everything,
-                Survival::AllBut(rng.below(parts)),
-                Survival::ByChance { seed: rng.next() },
+                Survival::AllBut(rng.usize(..parts)),
+                Survival::ByChance { seed: rng.u64(..) },
             ];
             for survival in survivals {
                 let image = cut.duplicate();
@@ -276,11 +277,11 @@ fn append_one(mut host: Host, rng: &mut Rng) -> Result<(Vec<u8>, ElectionState),
         ..host.election
     };
     write_quorum_state(&host.disk, &dir(), &election, &VOTERS).map_err(|e| e.to_string())?;
-    let added = batch(end, epoch, 700, rng.next());
+    let added = batch(end, epoch, 700, rng.u64(..));
     host.writer.append(added.clone());
     let failed = |error: quorate_storage::StorageError| error.to_string();
     host.run_until_idle(rng).map_err(failed)?;
-    if rng.chance(50) {
+    if rng.usize(..100) < 50 {
         host.close();
         host.run_until_idle(rng).map_err(failed)?;
     }

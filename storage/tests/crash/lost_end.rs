@@ -9,7 +9,8 @@ use super::host::start;
 use super::images::Budget;
 use super::model::{Model, Violation, rng};
 use super::script::{Script, check_recovered, run, small};
-use crate::common::{Rng, all_files, dir};
+use crate::common::{all_files, dir};
+use fastrand::Rng;
 use quorate_format::batches;
 use quorate_storage::Disk;
 use std::path::PathBuf;
@@ -70,7 +71,7 @@ fn damaged_copies(disk: &TestDisk, rng: &mut Rng) -> Vec<(String, TestDisk)> {
     };
     let mut ends = ends_of_batches(content);
     while ends.len() > 3 {
-        ends.remove(rng.below(ends.len()));
+        ends.remove(rng.usize(..ends.len()));
     }
     for len in [0].into_iter().chain(ends) {
         let image = disk.duplicate();
@@ -85,7 +86,7 @@ pub fn lose_ends(script: &Script, budget: &Budget) -> Result<OutcomeCounts, Viol
     let operations = run(script, None, None)?.disk.sim.operations();
     let mut rng = rng(script.seed, 9);
     let mut noticed = OutcomeCounts::default();
-    let mut at = rng.next() % budget.crash_interval;
+    let mut at = rng.u64(..budget.crash_interval);
     while at < operations {
         let ran = run(script, None, Some(at))?;
         ran.disk.sim.revive();

@@ -94,7 +94,7 @@ fn lost_or_misdirected_write_loses_at_most_the_last_write_group() {
                 disk.sim.disturb_write(nth, WriteFault::Lost);
             });
             // Misdirect the write into the first segment, which exists from the start.
-            let at = 4096 * rng.below(6) as u64;
+            let at = 4096 * rng.usize(..6) as u64;
             let stray = WriteFault::Misdirected {
                 path: crate::common::log_path(0),
                 at,

@@ -1,6 +1,6 @@
 //! A reference model of the log's valid contents after a crash, independent of the file format.
 
-use crate::common::Rng;
+use fastrand::Rng;
 use quorate_raft::ElectionState;
 use quorate_storage::LogEvent;
 
@@ -179,7 +179,5 @@ impl Model {
 /// Derives a separate RNG for each `purpose` from `seed`, so that the seed in a failure message
 /// reproduces the whole run.
 pub fn rng(seed: u64, purpose: u64) -> Rng {
-    let mut rng = Rng(seed ^ purpose.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    rng.next();
-    rng
+    Rng::with_seed(seed ^ purpose.rotate_left(32))
 }

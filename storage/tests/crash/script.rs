@@ -4,7 +4,8 @@
 use super::disk::{Mistake, TestDisk};
 use super::host::{Host, VOTERS, start};
 use super::model::{Model, Violation, end_of, rng};
-use crate::common::{Rng, batch, config, dir, log_path};
+use crate::common::{batch, config, dir, log_path};
+use fastrand::Rng;
 use quorate_raft::{ElectionState, Epoch, Generation, Offset, ReplicaKey};
 use quorate_storage::{LogConfig, LogEvent, StorageError, write_quorum_state};
 
@@ -161,25 +162,25 @@ impl Script {
     /// Creates a random workload.
     pub fn chance(seed: u64) -> Self {
         let mut rng = rng(seed, 1);
-        let usual = [512, 700, 1024, 4096][rng.below(4)];
+        let usual = [512, 700, 1024, 4096][rng.usize(..4)];
         let steps = (0..90)
-            .map(|_| match rng.below(100) {
+            .map(|_| match rng.usize(..100) {
                 0..40 => {
-                    let size = match rng.below(8) {
-                        0 => 100 + rng.below(6000),
+                    let size = match rng.usize(..8) {
+                        0 => 100 + rng.usize(..6000),
                         1 => 9000,
                         _ => usual,
                     };
                     Append {
                         size,
-                        is_next_epoch: rng.chance(10),
+                        is_next_epoch: rng.usize(..100) < 10,
                     }
                 }
-                40..80 => Advance(1 + rng.below(10)),
+                40..80 => Advance(1 + rng.usize(..10)),
                 80..86 => Settle,
-                86..92 => TruncateBack(1 + rng.below(6)),
+                86..92 => TruncateBack(1 + rng.usize(..6)),
                 92..94 => TruncateToSegment,
-                94..96 => Vote(1 + rng.below(3) as i32),
+                94..96 => Vote(1 + rng.usize(..3) as i32),
                 96..98 => Kill,
                 _ => Restart,
             })

@@ -2,8 +2,9 @@
 //! unchanged, and corrupt batches are then detected when they are read.
 
 use crate::common;
+use fastrand::Rng;
 
-use common::{Driver, Rng, all_files, batch, bytes_of, config, dir, log_path, open, stamped};
+use common::{Driver, all_files, batch, bytes_of, config, dir, log_path, open, stamped};
 use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::sim_disk::SimDisk;
@@ -370,14 +371,14 @@ fn batch_at_the_wrong_file_position_is_never_served() {
 #[test]
 fn corrupt_index_entries_do_not_change_read_results() {
     let (disk, batches) = closed_log(300);
-    let mut rng = Rng(5);
+    let mut rng = Rng::with_seed(5);
     let whole = disk.content(&index_path(65)).unwrap();
     assert!(whole.len() > 80, "{} bytes", whole.len());
     for round in 0..whole.len() + 20 {
         let image = disk.duplicate();
         image.edit(&index_path(65), |bytes| match bytes.get_mut(round) {
-            Some(byte) => *byte ^= 1 << rng.below(8),
-            None => bytes.truncate(rng.below(80)),
+            Some(byte) => *byte ^= 1 << rng.usize(..8),
+            None => bytes.truncate(rng.usize(..80)),
         });
         let driver = open(&image, config(SEGMENT)).unwrap();
         assert_eq!(driver.opened.report.batches, None);

@@ -1,6 +1,7 @@
 //! Tests a disk on which another program takes every block that the log frees.
 
-use crate::common::{Driver, Rng, config, dir, open};
+use crate::common::{Driver, config, dir, open};
+use fastrand::Rng;
 use quorate_raft::{ElectionState, Epoch, Offset, OffsetAndEpoch};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{LogEvent, read_quorum_state, write_quorum_state};
@@ -46,7 +47,7 @@ fn settle_with_retry(driver: &mut Driver<SimDisk>) -> Result<(), Box<dyn Error>>
 #[test]
 fn votes_and_restarts_succeed_with_no_free_disk_space() {
     let (disk, mut driver) = log_on_full_disk();
-    let mut rng = Rng(1);
+    let mut rng = Rng::with_seed(1);
     // After this roll, there is no spare, and the previous segment lacks its indexes.
     while driver.writer.stats().rolls == 0 {
         driver.append(1, 4000, 7);
@@ -61,7 +62,7 @@ fn votes_and_restarts_succeed_with_no_free_disk_space() {
             driver.writer.close(None);
             driver.run_until_idle().unwrap();
         }
-        disk.crash(&mut || rng.next());
+        disk.crash(&mut || rng.u64(..));
         disk.limit_room(Some(0));
         driver = open(&disk, config(SEGMENT)).unwrap();
         assert_eq!(driver.read_all(), batches);
@@ -114,7 +115,7 @@ fn trim_on_a_full_disk_waits_for_a_retry_and_then_reports_free_space() {
 /// Kills the process at each step of one vote, and cuts the power at each step of the next one.
 #[test]
 fn persisting_a_vote_never_overwrites_the_durable_quorum_state_file() {
-    let mut rng = Rng(2);
+    let mut rng = Rng::with_seed(2);
     let (prepared, _) = log_on_full_disk();
     for killed_at in 0..10 {
         for cut_at in 0..10 {
@@ -129,7 +130,7 @@ fn persisting_a_vote_never_overwrites_the_durable_quorum_state_file() {
                     }
                 }
                 assert!(cut_at < 9 || given == 4, "the cuts cover the whole vote");
-                disk.crash(&mut || rng.next());
+                disk.crash(&mut || rng.u64(..));
                 assert!(stored_epoch(&disk) >= given, "{killed_at}, {cut_at}");
             }
         }
@@ -159,7 +160,7 @@ fn replace_batches(disk: &SimDisk, allowed: &mut (i64, i64)) -> Result<(), Box<d
 
 #[test]
 fn crash_in_restart_or_truncation_keeps_flushed_records_and_drops_truncated_ones() {
-    let mut rng = Rng(3);
+    let mut rng = Rng::with_seed(3);
     let (prepared, _) = log_on_full_disk();
     for operations in 0.. {
         let interrupted = prepared.duplicate();
@@ -169,7 +170,7 @@ fn crash_in_restart_or_truncation_keeps_flushed_records_and_drops_truncated_ones
         assert!(outcome.is_ok() || interrupted.is_crashed(), "{outcome:?}");
         for room in [Some(0), None].repeat(6) {
             let disk = interrupted.duplicate();
-            disk.crash(&mut || rng.next());
+            disk.crash(&mut || rng.u64(..));
             disk.limit_room(room);
             let mut driver = open(&disk, config(SEGMENT)).unwrap();
             let end = driver.opened.log_end.0;

@@ -1,6 +1,7 @@
 //! Tests for a full disk: which log operations still work, which wait, and how they resume.
 
 use crate::common;
+use fastrand::Rng;
 
 use common::*;
 use quorate_raft::{Epoch, Offset};
@@ -290,7 +291,7 @@ fn start_without_space_reports_the_bytes_needed_and_leaves_the_log_unchanged() {
 /// space.
 #[test]
 fn a_crash_at_any_operation_on_a_full_disk_loses_nothing_that_was_flushed() {
-    let mut rng = Rng(11);
+    let mut rng = Rng::with_seed(11);
     let mut images = 0;
     for at in 1.. {
         let (disk, mut driver) = nearly_full(16 * 1024);
@@ -314,7 +315,7 @@ fn a_crash_at_any_operation_on_a_full_disk_loses_nothing_that_was_flushed() {
                 break;
             }
         }
-        disk.crash(&mut || rng.next());
+        disk.crash(&mut || rng.u64(..));
         disk.limit_room(None);
         let opened = open(&disk, config(SEGMENT)).unwrap().opened;
         assert!(opened.log_end >= flushed, "after operation {at}");

@@ -1,6 +1,7 @@
 //! Tests that a saved key index is either whole and from this log, or refused.
 
-use crate::common::{Driver, Rng, config, dir, open};
+use crate::common::{Driver, config, dir, open};
+use fastrand::Rng;
 use quorate_raft::{HistoryId, Offset};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
@@ -117,7 +118,7 @@ fn file_is_refused_by_a_log_that_has_used_the_same_epoch_for_other_records() {
 
 #[test]
 fn crash_during_a_save_leaves_the_old_file_or_the_new_one() {
-    let mut random = Rng(1);
+    let mut random = Rng::with_seed(1);
     let mut outcomes = std::collections::BTreeSet::new();
     for operations in 0.. {
         let mut is_complete = false;
@@ -129,7 +130,7 @@ fn crash_during_a_save_leaves_the_old_file_or_the_new_one() {
             is_complete = save(&log, &chunks_of(2)).is_ok() && !log.disk.is_crashed();
             let disk = log.disk.clone();
             drop(log);
-            disk.crash(&mut || random.next());
+            disk.crash(&mut || random.u64(..));
             log = open(&disk, config(SEGMENT_BYTES)).unwrap();
             let loaded = load(&log).unwrap().expect("a file");
             assert!(loaded == chunks_of(1) || loaded == chunks_of(2));

@@ -1,7 +1,8 @@
 //! Checks that creating a snapshot avoids unnecessary log reads, yet gives the same result as a
 //! full scan.
 
-use crate::common::{Driver, Rng, config, dir, open, stamped};
+use crate::common::{Driver, config, dir, open, stamped};
+use fastrand::Rng;
 use quorate_format::{
     BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters,
     NewRecord, group_offset_batch, stamp, state_hash_check_batch, voters_batch,
@@ -53,7 +54,7 @@ impl Log {
 
     fn fill(&mut self, count: usize, rng: &mut Rng) {
         for _ in 0..count {
-            self.append(match rng.below(12) {
+            self.append(match rng.usize(..12) {
                 0 => voters(rng),
                 1 | 2 => group_offset(rng),
                 _ => records(self.end().0, rng),
@@ -105,10 +106,10 @@ impl Log {
 
 fn records(timestamp: i64, rng: &mut Rng) -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
-    for _ in 0..=rng.below(3) {
+    for _ in 0..=rng.usize(..3) {
         builder.push(NewRecord {
-            key: Some(&[rng.next() as u8]),
-            ..NewRecord::value(timestamp, &vec![1; rng.below(200)])
+            key: Some(&[rng.u8(..)]),
+            ..NewRecord::value(timestamp, &vec![1; rng.usize(..200)])
         });
     }
     builder.build()
@@ -116,23 +117,23 @@ fn records(timestamp: i64, rng: &mut Rng) -> Vec<u8> {
 
 fn group_offset(rng: &mut Rng) -> Vec<u8> {
     let offset = CommittedOffset {
-        offset: Offset(rng.below(1000) as i64),
+        offset: Offset(rng.usize(..1000) as i64),
         epoch: Epoch(1),
         time_ms: 5,
         metadata: String::new(),
     };
-    let offset = rng.chance(80).then_some(&offset);
-    group_offset_batch(&rng.below(300).to_string(), offset, 5)
+    let offset = (rng.usize(..100) < 80).then_some(&offset);
+    group_offset_batch(&rng.usize(..300).to_string(), offset, 5)
 }
 
 fn voters(rng: &mut Rng) -> Vec<u8> {
     let voters = LoggedVoters {
         voters: vec![LoggedVoter {
-            key: ReplicaKey::of(rng.below(100) as i32),
+            key: ReplicaKey::of(rng.usize(..100) as i32),
             listeners: Vec::new(),
             versions: (0, 1),
         }],
-        cluster_id: rng.chance(10).then(|| rng.next().to_string()),
+        cluster_id: (rng.usize(..100) < 10).then(|| rng.u64(..).to_string()),
         ..LoggedVoters::default()
     };
     voters_batch(Offset(0), Epoch(1), 5, false, &voters)
@@ -141,7 +142,7 @@ fn voters(rng: &mut Rng) -> Vec<u8> {
 #[test]
 fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
     let mut log = Log::new();
-    let mut rng = Rng(1);
+    let mut rng = Rng::with_seed(1);
     let mut before = None;
     for round in 1..12 {
         log.fill(300, &mut rng);
@@ -151,7 +152,7 @@ fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
         log.outline.truncate(kept);
         log.state = state;
         log.fill(150, &mut rng);
-        let end = Offset(log.end().0 - rng.below(300) as i64);
+        let end = Offset(log.end().0 - rng.usize(..300) as i64);
         let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
         let made = log.make(plan.with_expired_end_offset(end));
         // A full scan reads about 120,000 bytes. Consumer group offsets widen the spacing of the
@@ -164,7 +165,7 @@ fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
 #[test]
 fn state_hash_snapshot_rereads_only_records_appended_before_startup() {
     let mut log = Log::new();
-    let mut rng = Rng(2);
+    let mut rng = Rng::with_seed(2);
     let mut before = None;
     log.fill(100, &mut rng);
     log.outline.reset_to_offset(log.end());
@@ -181,7 +182,7 @@ fn state_hash_snapshot_rereads_only_records_appended_before_startup() {
 #[test]
 fn record_without_a_timestamp_does_not_expire_when_retention_uses_checkpoints() {
     let mut log = Log::new();
-    let mut rng = Rng(3);
+    let mut rng = Rng::with_seed(3);
     log.fill(200, &mut rng);
     let untimed = log.end();
     log.append(records(-1, &mut rng));
@@ -193,7 +194,7 @@ fn record_without_a_timestamp_does_not_expire_when_retention_uses_checkpoints() 
 #[test]
 fn compaction_reads_buffered_data_once_and_buffer_size_does_not_affect_the_result() {
     let mut log = Log::new();
-    log.fill(600, &mut Rng(4));
+    log.fill(600, &mut Rng::with_seed(4));
     let one_pass = log.plan(None, Cleanup::Delete, -1);
     let one_pass = log.try_out(&one_pass.with_expired_end_offset(log.end()));
     let plan = log.plan(None, Cleanup::Compact, -1);

@@ -1,6 +1,7 @@
 //! Tests for reading flushed records, on both the simulated and the real disk.
 
 use crate::common;
+use fastrand::Rng;
 
 use common::{Driver, batch, bytes_of, config, config_in, dir, log_path, open, stamped};
 use quorate_format::{BatchBuilder, NewRecord, batches};
@@ -250,13 +251,13 @@ fn quorum_state_is_replaced_atomically_and_refused_if_damaged() {
     let before = disk.operations();
     let whole = disk.duplicate();
     write_quorum_state(&whole, &dir(), &state(2), &[1, 2, 3]).unwrap();
-    let mut rng = common::Rng(1);
+    let mut rng = Rng::with_seed(1);
     for operation in before..whole.operations() {
         for _ in 0..20 {
             let cut = disk.duplicate();
             cut.crash_after(operation);
             assert!(write_quorum_state(&cut, &dir(), &state(2), &[1, 2, 3]).is_err());
-            cut.crash(&mut || rng.next());
+            cut.crash(&mut || rng.u64(..));
             let found = read_quorum_state(&cut, &dir()).unwrap().unwrap();
             assert!(found == state(1) || found == state(2));
         }

@@ -1,7 +1,8 @@
 //! Tests for snapshot contents, log trimming, and the crash safety of both.
 
-use crate::common::{Driver, Rng, all_files, config, dir, open};
+use crate::common::{Driver, all_files, config, dir, open};
 use bytes::Bytes;
+use fastrand::Rng;
 use quorate_format::{
     BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, CommittedOffset, Decompressor, NewRecord,
     batches, group_offset_batch, stamp,
@@ -37,9 +38,9 @@ fn update(
     for _ in 0..count {
         let base = driver.writer.appended_end();
         let mut builder = BatchBuilder::new(base, Epoch(epoch));
-        for offset in (base.0..).take(1 + rng.below(4)) {
-            let key = vec![b'k', rng.below(40) as u8];
-            let value = (!rng.chance(20)).then(|| vec![rng.next() as u8; 20 + rng.below(200)]);
+        for offset in (base.0..).take(1 + rng.usize(..4)) {
+            let key = vec![b'k', rng.usize(..40) as u8];
+            let value = (rng.usize(..100) >= 20).then(|| vec![rng.u8(..); 20 + rng.usize(..200)]);
             builder.push(NewRecord {
                 timestamp: 1000 + offset,
                 key: Some(&key),
@@ -127,7 +128,7 @@ fn trim(driver: &mut Driver<SimDisk>, snapshot: &SnapshotInfo) -> Offset {
 #[test]
 fn snapshot_has_the_newest_record_of_each_key_at_its_own_offset() {
     let disk = SimDisk::new();
-    let mut rng = Rng(5);
+    let mut rng = Rng::with_seed(5);
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     let mut state = State::new();
     let mut before: Option<SnapshotInfo> = None;
@@ -171,11 +172,11 @@ fn snapshot_has_the_newest_record_of_each_key_at_its_own_offset() {
 fn read_of_several_ranges_returns_each_of_their_batches_once_and_is_cut_only_at_its_end() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(1 << 20)).unwrap();
-    let mut rng = Rng(3);
+    let mut rng = Rng::with_seed(3);
     for _ in 0..200 {
         let base = driver.writer.appended_end();
         let mut builder = BatchBuilder::new(base, Epoch(1));
-        for offset in (base.0..).take(1 + rng.below(20)) {
+        for offset in (base.0..).take(1 + rng.usize(..20)) {
             builder.push(NewRecord {
                 key: Some(&offset.to_be_bytes()),
                 ..NewRecord::value(1000, &[7; 100])
@@ -200,9 +201,9 @@ fn read_of_several_ranges_returns_each_of_their_batches_once_and_is_cut_only_at_
         let mut ranges = Vec::new();
         let mut end = Offset(0);
         while end < snapshot.id.offset {
-            let gap_max = if rng.chance(50) { 5 } else { 600 };
-            let start = end + rng.below(gap_max) as i64;
-            end = start + 1 + rng.below(30) as i64;
+            let gap_max = if rng.usize(..100) < 50 { 5 } else { 600 };
+            let start = end + rng.usize(..gap_max) as i64;
+            end = start + 1 + rng.usize(..30) as i64;
             ranges.push(start..end);
         }
         let overlaps = |batch: &&BatchHeader| {
@@ -211,7 +212,7 @@ fn read_of_several_ranges_returns_each_of_their_batches_once_and_is_cut_only_at_
         };
         let expected = Vec::from_iter(all.iter().filter(overlaps).copied());
         assert_eq!(read(&ranges, 1 << 20), expected);
-        let cut = read(&ranges, rng.below(10_000));
+        let cut = read(&ranges, rng.usize(..10_000));
         assert!(!cut.is_empty() && expected.starts_with(&cut));
     }
 }
@@ -219,7 +220,7 @@ fn read_of_several_ranges_returns_each_of_their_batches_once_and_is_cut_only_at_
 #[test]
 fn tombstones_are_kept_for_the_configured_retention() {
     let disk = SimDisk::new();
-    let mut rng = Rng(6);
+    let mut rng = Rng::with_seed(6);
     let mut driver = open(&disk, config(64 * 1024)).unwrap();
     let mut state = State::new();
     update(&mut driver, &mut state, 1, 80, &mut rng);
@@ -251,7 +252,7 @@ fn tombstones_are_kept_for_the_configured_retention() {
 #[test]
 fn compaction_ends_the_snapshot_early_when_the_key_map_is_full() {
     let disk = SimDisk::new();
-    let mut rng = Rng(7);
+    let mut rng = Rng::with_seed(7);
     let mut driver = open(&disk, config(64 * 1024)).unwrap();
     let mut state = State::new();
     update(&mut driver, &mut state, 1, 200, &mut rng);
@@ -309,7 +310,13 @@ fn expiring_an_old_segment_keeps_newer_records_in_the_snapshot() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     // These timestamps are above 1,000, and those of the later batches are below.
-    update(&mut driver, &mut State::new(), 1, 100, &mut Rng(3));
+    update(
+        &mut driver,
+        &mut State::new(),
+        1,
+        100,
+        &mut Rng::with_seed(3),
+    );
     driver.fill(1, 10, 3000);
     let snapshot = make(&driver, None, compact(), 10);
     trim(&mut driver, &snapshot);
@@ -330,7 +337,7 @@ fn expiring_an_old_segment_keeps_newer_records_in_the_snapshot() {
 #[test]
 fn log_replaced_by_a_snapshot_continues_at_its_end_offset() {
     let disk = SimDisk::new();
-    let mut rng = Rng(8);
+    let mut rng = Rng::with_seed(8);
     let mut leader = open(&disk, config(16 * 1024)).unwrap();
     let mut state = State::new();
     update(&mut leader, &mut state, 3, 100, &mut rng);
@@ -376,9 +383,21 @@ fn log_replaced_by_a_snapshot_continues_at_its_end_offset() {
 fn any_corrupt_snapshot_byte_is_detected_before_use() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
-    update(&mut driver, &mut State::new(), 1, 12, &mut Rng(9));
+    update(
+        &mut driver,
+        &mut State::new(),
+        1,
+        12,
+        &mut Rng::with_seed(9),
+    );
     let snapshot = make(&driver, None, compact(), 10);
-    update(&mut driver, &mut State::new(), 1, 1, &mut Rng(10));
+    update(
+        &mut driver,
+        &mut State::new(),
+        1,
+        1,
+        &mut Rng::with_seed(10),
+    );
     let path = snapshot.path(&dir());
     let end = snapshot.id.offset;
     let check = SnapshotRead::for_validation(&dir(), &snapshot, 0..snapshot.bytes);
@@ -414,7 +433,13 @@ fn any_corrupt_snapshot_byte_is_detected_before_use() {
 fn damaged_snapshot_is_refused() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
-    update(&mut driver, &mut State::new(), 1, 50, &mut Rng(9));
+    update(
+        &mut driver,
+        &mut State::new(),
+        1,
+        50,
+        &mut Rng::with_seed(9),
+    );
     let snapshot = make(&driver, None, compact(), 10);
     let whole = SnapshotRead::part(&dir(), &snapshot, 0, usize::MAX);
     let whole = whole.run(&disk).unwrap();
@@ -459,7 +484,7 @@ fn damaged_snapshot_is_refused() {
 /// then trimming or replacing the log.
 #[test]
 fn crash_at_any_operation_preserves_the_whole_state() {
-    let mut rng = Rng(10);
+    let mut rng = Rng::with_seed(10);
     let begin = SimDisk::new();
     let mut driver = open(&begin, config(16 * 1024)).unwrap();
     let mut state = State::new();
@@ -489,7 +514,7 @@ fn crash_at_any_operation_preserves_the_whole_state() {
                 let disk = begin.duplicate();
                 disk.crash_after(at);
                 assert_eq!(work(&disk, replaces), None, "operation {at}");
-                disk.crash(&mut || rng.next());
+                disk.crash(&mut || rng.u64(..));
                 let driver = open(&disk, config(16 * 1024));
                 let driver = driver.unwrap_or_else(|error| panic!("operation {at}: {error}"));
                 assert_eq!(driver.opened.log_end, end, "operation {at}");
@@ -523,9 +548,9 @@ fn check_state(driver: &Driver<SimDisk>, state: &State, at: u64) {
 }
 
 fn commit(driver: &mut Driver<SimDisk>, expected: &mut GroupOffsets, rng: &mut Rng) {
-    let group = format!("g{}", rng.below(9));
+    let group = format!("g{}", rng.usize(..9));
     let base = driver.writer.appended_end();
-    let offset = (!rng.chance(20)).then(|| CommittedOffset {
+    let offset = (rng.usize(..100) >= 20).then(|| CommittedOffset {
         offset: base,
         epoch: Epoch(1),
         time_ms: 5,
@@ -546,7 +571,7 @@ fn consumer_group_offsets_survive_both_retention_and_compaction() {
             ..compact()
         };
         let disk = SimDisk::new();
-        let mut rng = Rng(8);
+        let mut rng = Rng::with_seed(8);
         let mut driver = open(&disk, config(16 * 1024)).unwrap();
         let mut expected = GroupOffsets::default();
         let mut before = None;
@@ -571,7 +596,7 @@ fn consumer_group_offsets_survive_both_retention_and_compaction() {
 fn timestamp_search_matches_a_full_scan() {
     for seed in 1..6 {
         let disk = SimDisk::new();
-        let mut rng = Rng(seed);
+        let mut rng = Rng::with_seed(seed);
         let mut driver = open(&disk, config(32 * 1024)).unwrap();
         let mut known = TimeIndex::default();
         let mut snapshot = None::<SnapshotInfo>;
@@ -581,9 +606,9 @@ fn timestamp_search_matches_a_full_scan() {
             for _ in 0..300 {
                 let base = driver.writer.appended_end();
                 let mut builder = BatchBuilder::new(base, Epoch(1));
-                for offset in (base.0..).take(1 + rng.below(3)) {
-                    let timestamp = (offset + rng.below(200) as i64) / 10 * 10;
-                    let key = rng.below(500);
+                for offset in (base.0..).take(1 + rng.usize(..3)) {
+                    let timestamp = (offset + rng.usize(..200) as i64) / 10 * 10;
+                    let key = rng.usize(..500);
                     builder.push(NewRecord {
                         key: Some(&key.to_be_bytes()),
                         ..NewRecord::value(timestamp, &[0; 150])
@@ -591,7 +616,7 @@ fn timestamp_search_matches_a_full_scan() {
                     all.push((offset, timestamp, key));
                 }
                 append(&mut driver, builder.build());
-                if rng.chance(1) {
+                if rng.usize(..100) < 1 {
                     commit(&mut driver, &mut GroupOffsets::default(), &mut rng);
                 }
             }

@@ -1,6 +1,7 @@
 //! Tests for the log writer: how it forms write groups, orders disk I/O and reports events.
 
 use crate::common;
+use fastrand::Rng;
 
 use common::{QUORUM_EPOCH, bytes_of, config, dir, is_prepare, log_path, open};
 use quorate_format::{BATCH_BYTES_LIMIT, decode_epoch_checkpoint};
@@ -584,11 +585,11 @@ fn zero_fill_in_yield_mode_is_paced_by_the_appended_bytes() {
 #[test]
 fn each_write_group_is_zero_padded_and_has_a_complete_recovery_mark() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
-    let mut rng = common::Rng(1);
+    let mut rng = Rng::with_seed(1);
     let mut log = driver.fill(1, 1, 700)[0].bytes.to_vec();
     for tag in 0..600 {
-        let largest = [300, 300, 300, 5_000, 30_000][rng.below(5)];
-        log.extend_from_slice(&driver.append(1, 200 + rng.below(largest), tag).bytes);
+        let largest = [300, 300, 300, 5_000, 30_000][rng.usize(..5)];
+        log.extend_from_slice(&driver.append(1, 200 + rng.usize(..largest), tag).bytes);
         driver.start();
         let Io::Group(group) = &driver.in_flight[0] else {
             panic!("no group")

@@ -3,6 +3,7 @@
 
 use super::{Deadline, Door, Socket, pause};
 use bytes::Bytes;
+use fastrand::Rng;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, Reader, Writer};
 use rustix::net::{Shutdown, shutdown};
 use std::fs;
@@ -100,34 +101,17 @@ pub fn framed(bytes: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes()[..], bytes].concat()
 }
 
-/// A seeded pseudorandom number generator (SplitMix64).
-pub struct Chance(pub u64);
-
-impl Chance {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
-    }
-
-    pub fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound.max(1) as u64) as usize
-    }
-
-    /// Applies up to four random truncations, insertions or byte changes to `bytes`.
-    pub fn damage(&mut self, bytes: &mut Vec<u8>) {
-        for _ in 0..=self.below(4) {
-            let position = self.below(bytes.len());
-            match self.below(5) {
-                0 => bytes.truncate(position),
-                1 => bytes.insert(position, self.next() as u8),
-                _ if bytes.is_empty() => {}
-                2 => bytes[position] = [0, 1, 0x7f, 0x80, 0xff][self.below(5)],
-                3 => bytes[position] ^= 1 << self.below(8),
-                _ => bytes[position] = self.next() as u8,
-            }
+/// Applies up to four random truncations, insertions or byte changes to `bytes`.
+pub fn damage(rng: &mut Rng, bytes: &mut Vec<u8>) {
+    for _ in 0..=rng.usize(..4) {
+        let position = rng.usize(..bytes.len().max(1));
+        match rng.usize(..5) {
+            0 => bytes.truncate(position),
+            1 => bytes.insert(position, rng.u8(..)),
+            _ if bytes.is_empty() => {}
+            2 => bytes[position] = [0, 1, 0x7f, 0x80, 0xff][rng.usize(..5)],
+            3 => bytes[position] ^= 1 << rng.usize(..8),
+            _ => bytes[position] = rng.u8(..),
         }
     }
 }

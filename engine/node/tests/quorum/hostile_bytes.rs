@@ -4,10 +4,11 @@
 //! `engine/fuzz/tests` and `net/wire/src/tests/hostile.rs` test each request and
 //! version more thoroughly, without sockets.
 
-use crate::common::stranger::{Chance, Stranger, decode_answer, frame, framed, resident_bytes};
+use crate::common::stranger::{Stranger, damage, decode_answer, frame, framed, resident_bytes};
 use crate::common::{
     FailureDetection, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, voters, wait_for,
 };
+use fastrand::Rng;
 use quorate_raft::Epoch;
 use quorate_testbed::Voters;
 use quorate_wire::api_versions::ApiVersionsRequest;
@@ -108,18 +109,16 @@ fn all_versions(kind: ListenerKind) -> impl Iterator<Item = (i16, i16)> {
 fn corrupt_frames_of_every_request_type_change_no_state() -> TestResult {
     const FRAMES_EACH: usize = 60;
     let mut quorum = TestedQuorum::start(3)?;
-    let mut chance = Chance(1);
+    let mut chance = Rng::with_seed(1);
     for kind in KINDS {
         let address = quorum.address(kind);
         for (api, version) in all_versions(kind) {
             let mut stranger = Stranger::connect(&address);
             for number in 0..FRAMES_EACH {
-                let mut body: Vec<u8> = (0..chance.below(120))
-                    .map(|_| chance.next() as u8)
-                    .collect();
-                body.truncate(chance.below(120));
+                let mut body: Vec<u8> = (0..chance.usize(..120)).map(|_| chance.u8(..)).collect();
+                body.truncate(chance.usize(..120));
                 let mut bytes = frame(api, version, &body);
-                chance.damage(&mut bytes);
+                damage(&mut chance, &mut bytes);
                 stranger.send(&bytes);
                 // Most frames close the connection, after which the node ignores further frames.
                 if number % 10 == 9 {
@@ -128,7 +127,7 @@ fn corrupt_frames_of_every_request_type_change_no_state() -> TestResult {
             }
         }
         for _ in 0..500 {
-            let noise: Vec<u8> = (0..1000).map(|_| chance.next() as u8).collect();
+            let noise: Vec<u8> = (0..1000).map(|_| chance.u8(..)).collect();
             Stranger::connect(&address).send(&noise);
         }
     }

@@ -13,6 +13,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 #![allow(unsafe_code)] // a limit of open files, set between fork and exec
 
+use crate::common::stranger::damage;
 use crate::common::stranger::{
     Stranger, at_pace, descriptors, frame, processor_time, resident_bytes,
 };
@@ -20,6 +21,7 @@ use crate::common::{
     Background, Door, PROBE_VALUE, Probe, RawClient, Secured, TOPIC, TestResult, WAIT_TIMEOUT,
     batch, checks_latency, pause, s, scrape, voters, wait_for, wait_within,
 };
+use fastrand::Rng;
 use quorate_testbed::{Voters, VotersBuilder};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use std::os::unix::process::CommandExt;
@@ -184,7 +186,7 @@ fn malformed_requests_add_no_more_latency_than_valid_requests() -> TestResult {
 }
 
 fn send_damaged(host: &Host, door: &Door) -> TestResult {
-    let mut chance = crate::common::stranger::Chance(3);
+    let mut chance = Rng::with_seed(3);
     compare(
         host.voter(),
         "damaged requests",
@@ -192,7 +194,7 @@ fn send_damaged(host: &Host, door: &Door) -> TestResult {
         || {
             at_pace(ROUND, 400, || {
                 let mut bytes = frame(3, 12, &[2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-                chance.damage(&mut bytes);
+                damage(&mut chance, &mut bytes);
                 let mut stranger = Stranger::connect(door);
                 stranger.send(&bytes);
                 stranger.half_close();

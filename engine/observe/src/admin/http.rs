@@ -198,22 +198,16 @@ mod tests {
     #[test]
     fn arbitrary_input_neither_panics_nor_stalls_the_parser() {
         let good = b"GET /metrics?a=b HTTP/1.1\r\nHost: h\r\nAccept: */*\r\n\r\n";
-        let mut random = 1u64;
-        let mut next = || {
-            random ^= random << 13;
-            random ^= random >> 7;
-            random ^= random << 17;
-            random
-        };
+        let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..20_000 {
             let mut bytes = good.to_vec();
-            for _ in 0..next() % 4 {
-                let at = next() as usize % bytes.len();
-                bytes[at] = next() as u8;
+            for _ in 0..random.u8(..4) {
+                let at = random.usize(..bytes.len());
+                bytes[at] = random.u8(..);
             }
-            bytes.truncate(1 + next() as usize % bytes.len());
+            bytes.truncate(1 + random.usize(..bytes.len()));
             let _ = parse(&bytes);
-            bytes.resize(REQUEST_HEAD_BYTES_MAX, next() as u8);
+            bytes.resize(REQUEST_HEAD_BYTES_MAX, random.u8(..));
             assert_ne!(parse(&bytes), ParseOutcome::Partial);
         }
     }

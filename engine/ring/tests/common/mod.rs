@@ -36,15 +36,3 @@ pub fn run(ring: &mut Ring, count: usize) -> Vec<Completion> {
     }
     panic!("{} of {count} completions came", out.len());
 }
-
-/// A deterministic xorshift random number generator.
-pub struct Numbers(pub u64);
-
-impl Numbers {
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % bound
-    }
-}

@@ -1,8 +1,9 @@
 //! The ring against plain system calls: the same operations give the same file.
 
 use crate::common;
+use fastrand::Rng;
 
-use common::{Numbers, ring, run, shared};
+use common::{ring, run, shared};
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Engine, Ring};
 use std::fs::{File, OpenOptions};
 use std::os::fd::OwnedFd;
@@ -50,13 +51,13 @@ struct Write {
 }
 
 impl Write {
-    fn random(numbers: &mut Numbers, block: u64) -> Write {
+    fn random(numbers: &mut Rng, block: u64) -> Write {
         let blocks_max = (FILE_BLOCKS - block).min(4);
         Write {
             position: block * BLOCK,
-            len: ((1 + numbers.below(blocks_max)) * BLOCK) as usize,
-            fill: numbers.below(255) as u8 + 1,
-            kind: numbers.below(3),
+            len: ((1 + numbers.u64(..blocks_max)) * BLOCK) as usize,
+            fill: numbers.u64(..255) as u8 + 1,
+            kind: numbers.u64(..3),
         }
     }
 
@@ -89,7 +90,7 @@ fn random_writes_give_the_file_that_pwrite_gives(engine: Engine) {
     let by_ring = shared(open_direct(&dir.path().join("ring")));
     let by_calls = open_direct(&dir.path().join("calls"));
     let mut ring = ring(engine, 8);
-    let mut numbers = Numbers(2026);
+    let mut numbers = Rng::with_seed(2026);
     for _round in 0..40 {
         // Writes of one round may run in any order, so they do not overlap: each has its 4 blocks.
         let mut pushed = 0;

@@ -1,8 +1,9 @@
 //! Connections over loopback.
 
 use crate::common;
+use fastrand::Rng;
 
-use common::{Numbers, PATIENCE, ring, run, shared};
+use common::{PATIENCE, ring, run, shared};
 use quorate_ring::{Completion, CompletionKind, Engine, Ring, Wait};
 use std::collections::HashMap;
 use std::io::{Read, Write};
@@ -97,10 +98,10 @@ impl EchoServer {
 
 fn echo_client(address: SocketAddr, seed: u64, rounds: usize) {
     let mut stream = TcpStream::connect(address).unwrap();
-    let mut numbers = Numbers(seed);
+    let mut numbers = Rng::with_seed(seed);
     for _ in 0..rounds {
-        let sent: Vec<u8> = (0..1 + numbers.below(3000))
-            .map(|_| numbers.below(256) as u8)
+        let sent: Vec<u8> = (0..1 + numbers.u64(..3000))
+            .map(|_| numbers.u64(..256) as u8)
             .collect();
         stream.write_all(&sent).unwrap();
         let mut got = vec![0; sent.len()];

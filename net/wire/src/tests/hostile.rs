@@ -5,6 +5,7 @@ use super::sample::{Sample, Source};
 use crate::codec::message::{Message, decode_message, encode_message, wire_format_for_version};
 use crate::{Reader, Writer};
 use bytes::Bytes;
+use fastrand::Rng;
 
 /// The maximum array memory per input byte: the worst ratio of an element's size in memory to its
 /// encoded size.
@@ -12,23 +13,6 @@ const RESERVED_PER_BYTE_MAX: usize = 64;
 
 const SAMPLES: u64 = 4;
 const MUTATIONS: u64 = 2_000;
-
-/// A seeded random number generator (splitmix64), which makes failures reproducible.
-struct Chance(u64);
-
-impl Chance {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound.max(1) as u64) as usize
-    }
-}
 
 /// Returns whether `bytes` decodes, and asserts that allocation stays bounded.
 fn decodes<M: Message>(bytes: Vec<u8>, version: i16) -> bool {
@@ -46,8 +30,8 @@ fn decodes<M: Message>(bytes: Vec<u8>, version: i16) -> bool {
 }
 
 fn sample<M: Message + Sample>(seed: u64, version: i16) -> Writer {
-    let mut chance = Chance(seed);
-    let entropy: Vec<u8> = (0..800).map(|_| chance.next() as u8).collect();
+    let mut chance = Rng::with_seed(seed);
+    let entropy: Vec<u8> = (0..800).map(|_| chance.u8(..)).collect();
     let message = M::sample(
         &mut Source::new(&entropy),
         wire_format_for_version::<M>(version),
@@ -122,17 +106,17 @@ fn truncations<M: Message>(valid: &Writer, version: i16) {
     }
 }
 
-fn mutations<M: Message>(valid: &Writer, version: i16, chance: &mut Chance) {
+fn mutations<M: Message>(valid: &Writer, version: i16, chance: &mut Rng) {
     for _ in 0..MUTATIONS {
         let mut bytes = valid.as_bytes().to_vec();
-        for _ in 0..=chance.below(4) {
-            let position = chance.below(bytes.len());
-            match chance.below(4) {
+        for _ in 0..=chance.usize(..4) {
+            let position = chance.usize(..bytes.len().max(1));
+            match chance.usize(..4) {
                 0 => bytes.truncate(position),
-                1 => bytes.insert(position, chance.next() as u8),
+                1 => bytes.insert(position, chance.u8(..)),
                 _ if bytes.is_empty() => {}
-                2 => bytes[position] = [0, 1, 0x7f, 0x80, 0xff][chance.below(5)],
-                _ => bytes[position] = chance.next() as u8,
+                2 => bytes[position] = [0, 1, 0x7f, 0x80, 0xff][chance.usize(..5)],
+                _ => bytes[position] = chance.u8(..),
             }
         }
         decodes::<M>(bytes, version);
@@ -147,7 +131,7 @@ fn harm<M: Message + Sample>() {
             wrong_lengths::<M>(&valid, version);
             truncations::<M>(&valid, version);
         }
-        let mut chance = Chance(version.unsigned_abs().into());
+        let mut chance = Rng::with_seed(version.unsigned_abs().into());
         mutations::<M>(&sample::<M>(7, version), version, &mut chance);
     }
 }

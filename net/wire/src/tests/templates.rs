@@ -7,21 +7,14 @@ use crate::produce::ProduceRequest;
 use crate::template::MessageTemplate;
 use crate::{ApiKey, ApiRequest, ApiResponse, Reader, RequestHeader, ResponseHeader, Writer};
 use bytes::Bytes;
+use fastrand::Rng;
 
 /// A seeded generator of random messages and corruptions.
-struct Chance(u64);
+struct Chance(Rng);
 
 impl Chance {
-    fn next(&mut self) -> usize {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) as usize
-    }
-
     fn sample<M: Message, T: Sample>(&mut self, version: i16) -> T {
-        let entropy: Vec<u8> = (0..400).map(|_| self.next() as u8).collect();
+        let entropy: Vec<u8> = (0..400).map(|_| self.0.u8(..)).collect();
         T::sample(
             &mut Source::new(&entropy),
             wire_format_for_version::<M>(version),
@@ -33,7 +26,7 @@ impl Chance {
         fetch.topics = vec![self.sample::<FetchRequest, _>(version)];
         fetch.topics[0]
             .partitions
-            .resize_with(1 + self.next() % 8 / 7, || {
+            .resize_with(1 + self.0.usize(..8) / 7, || {
                 self.sample::<FetchRequest, _>(version)
             });
         fetch
@@ -47,17 +40,17 @@ impl Chance {
     }
 
     fn records(&mut self) -> Bytes {
-        vec![self.next() as u8; 1 + self.next() % 300].into()
+        vec![self.0.u8(..); 1 + self.0.usize(..300)].into()
     }
 
     /// Returns the encoded frame, corrupted half of the time.
     fn damage(&mut self, out: Writer) -> Bytes {
         let mut frame = out.into_bytes();
-        let at = self.next() % frame.len();
-        match self.next() % 10 {
+        let at = self.0.usize(..frame.len());
+        match self.0.usize(..10) {
             0 => drop(frame.remove(at)),
-            1 => frame.insert(at, self.next() as u8),
-            2..5 => frame[at] ^= 1 << (self.next() % 8),
+            1 => frame.insert(at, self.0.u8(..)),
+            2..5 => frame[at] ^= 1 << self.0.u8(..8),
             _ => {}
         }
         frame.into()
@@ -102,7 +95,7 @@ fn decode_response(
 #[test]
 fn template_and_regular_decoder_agree_on_every_request() {
     let empty = || (RequestHeader::default(), ApiRequest::empty(ApiKey::Vote));
-    let mut chance = Chance(1);
+    let mut chance = Chance(Rng::with_seed(1));
     let mut template = MessageTemplate::default();
     let mut last = empty();
     let mut hits = [0; 2];
@@ -148,7 +141,7 @@ fn template_and_regular_decoder_agree_on_every_request() {
 
 #[test]
 fn template_and_regular_decoder_agree_on_every_response() {
-    let mut chance = Chance(2);
+    let mut chance = Chance(Rng::with_seed(2));
     let mut last = ApiResponse::empty(ApiKey::Vote);
     let mut hits = 0;
     for round in 0..2_000 {
@@ -156,7 +149,8 @@ fn template_and_regular_decoder_agree_on_every_response() {
         let mut template = MessageTemplate::default();
         let mut response = chance.response(version);
         for correlation_id in 0..100 {
-            response.responses[0].partitions[0].records = vec![chance.records(); chance.next() % 2];
+            response.responses[0].partitions[0].records =
+                vec![chance.records(); chance.0.usize(..2)];
             let mut out = Writer::new();
             let mut fresh = ApiResponse::empty(ApiKey::Vote);
             ResponseHeader { correlation_id }.encode(ApiKey::Fetch, version, &mut out);
@@ -175,7 +169,7 @@ fn template_and_regular_decoder_agree_on_every_response() {
 
 #[test]
 fn regular_decoder_reads_messages_encoded_from_a_template() {
-    let mut chance = Chance(3);
+    let mut chance = Chance(Rng::with_seed(3));
     let mut template = MessageTemplate::default();
     let mut hits = [0; 2];
     let written = |template: &MessageTemplate, records: &[Bytes]| {
@@ -184,7 +178,8 @@ fn regular_decoder_reads_messages_encoded_from_a_template() {
         Bytes::from(out.into_bytes())
     };
     for _ in 0..5_000 {
-        let numbers = [(); 5].map(|()| [-1, 0, i64::MAX, chance.next() as i64][chance.next() % 4]);
+        let numbers =
+            [(); 5].map(|()| [-1, 0, i64::MAX, chance.0.i64(0..1 << 31)][chance.0.usize(..4)]);
         let ([a, b, c, d, _], us) = (numbers, numbers[4] as i32);
         let mut request = chance.request(18);
         request.topics[0].partitions.truncate(1);

@@ -18,12 +18,8 @@ fn disk_with_file() -> (SimDisk, SimFile) {
 }
 
 fn counter(start: u64) -> impl FnMut() -> u64 {
-    let mut word = start.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    move || {
-        word = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed ^ (mixed >> 29)
-    }
+    let mut rng = fastrand::Rng::with_seed(start);
+    move || rng.u64(..)
 }
 
 #[test]
