@@ -25,11 +25,15 @@ def audit_sources() -> list[str]:
 
 
 def audit_table() -> list[str]:
-    """Checks that each line of .ci/parts assigns a long test."""
+    """Checks that each line of .ci/parts assigns a long test, or names paths that exist."""
     long_programs = [program for program in all_programs() if program.is_long]
     used = {table().rule_for(program, test) for program in long_programs for test in program.tests}
     unused = [rule for rule in table().rules if rule not in used]
-    return [f"{rule.place} assigns no long test. Correct the line, or remove it" for rule in unused]
+    missing = [path for path in table().all_used_paths() if not (ROOT / path).exists()]
+    return [
+        *(f"{rule.place} assigns no long test. Correct the line, or remove it" for rule in unused),
+        *(f".ci/parts says that a part uses {path}, which does not exist" for path in missing),
+    ]
 
 
 def audit_results() -> list[str]:

@@ -120,7 +120,8 @@ def run_except(patterns: list[str]) -> list[str]:
     return run_due(lambda program, test: not matches(patterns, program, test))
 
 
-def again(patterns: list[str]) -> list[str]:
+def again(_: list[str]) -> list[str]:
+    patterns = table().repeated[PART]
     tests = [(program, test) for program in all_programs() if program.is_long for test in program.tests]
     unused = [pattern for pattern in patterns if not any(matches([pattern], *entry) for entry in tests)]
     variant = " ".join(f"{name}={os.environ[name]}" for name in VARIANT_VARIABLES if name in os.environ)
