@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache
+from itertools import takewhile
 from os.path import normpath
 from pathlib import Path
 
@@ -53,20 +54,26 @@ def function_paths(module: Module) -> list[str]:
     return ["::".join((*module.path, name)) for name in re.findall(r"\bfn (\w+)", code_of(module.file))]
 
 
+def path_from(user: Module, module: Module) -> tuple[str, ...]:
+    """Returns the names that lead to `module` from the closest ancestor that it shares with `user`."""
+    shared = takewhile(lambda names: names[0] == names[1], zip(user.path, module.path))
+    return module.path[len(list(shared)) :]
+
+
 def needed_files(root: Path, is_selected: Callable[[str], bool]) -> set[Path]:
     """Returns the files with the selected tests of the program at `root`, and those that they use.
 
-    Modules are matched by their name alone, so the result may have too many files, but never too few.
+    Modules are matched by words and not by resolved paths, so the result may have too many files.
     """
     modules = modules_of(root)
     pending = [module for module in modules if any(map(is_selected, function_paths(module)))]
     needed = set(pending)
     while pending:
         user = pending.pop()
-        mentioned = mentioned_modules(user)
-        for module in modules - needed:
-            is_ancestor = user.path[: len(module.path)] == module.path
-            if is_ancestor or module.path[-1] in mentioned:
-                needed.add(module)
-                pending.append(module)
+        # A glob import brings in the names that an ancestor has imported.
+        ancestors = (module for module in modules if user.path[: len(module.path)] == module.path)
+        mentioned = set().union(*map(mentioned_modules, ancestors))
+        used = {module for module in modules - needed if mentioned.issuperset(path_from(user, module))}
+        needed |= used
+        pending += used
     return {module.file for module in needed}
