@@ -1,4 +1,4 @@
-//! Compatibility tests that run third-party software against `quorate-etcd`. CONTRIBUTING.md lists
+//! Compatibility tests that run third-party software against `quorate-etcd`. docs/testing.md lists
 //! the required tools.
 
 mod applications;

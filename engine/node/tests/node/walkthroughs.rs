@@ -170,8 +170,8 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "runs all tests, this one too",
     ),
     (
-        "CONTRIBUTING.md",
-        "Write a test with real nodes",
+        "docs/testing.md",
+        "Search for rare failures",
         "runs the long tests",
     ),
     (
