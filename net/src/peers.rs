@@ -455,9 +455,10 @@ impl Peers {
         if self.handle_voter_update_response(from, correlation, response) {
             return true;
         }
-        *self.peer_compatibility_stamps.entry(from).or_default() =
-            raft_wire::response_compatibility_stamp(response);
         let link = self.links[index].as_mut().expect("checked by the caller");
+        *self.peer_compatibility_stamps.entry(from).or_default() =
+            raft_wire::response_compatibility_stamp(response)
+                .or_else(|| raft_wire::stampless_responder_metadata(&link.protocol_state));
         let is_it = |request: &mut (i32, _, _)| request.0 == correlation;
         let request = link.in_flight_requests.pop_front_if(is_it);
         if let (Some(round_trip), Some((_, _, sent))) = (&mut self.round_trip, request) {

@@ -21,9 +21,10 @@ pub use responses::{response_from_wire, response_to_wire};
 pub use speed::{
     speed_probe_from_wire, speed_probe_to_wire, speed_report_from_wire, speed_report_to_wire,
 };
+pub(crate) use stamps::stampless_responder_metadata;
 pub use stamps::{
-    infer_compatibility_stamp, request_compatibility_stamp, response_compatibility_stamp,
-    set_request_compatibility_stamp, set_response_compatibility_stamp,
+    request_compatibility_stamp, response_compatibility_stamp, set_request_compatibility_stamp,
+    set_response_compatibility_stamp, stampless_caller_metadata,
 };
 pub use templates::FetchTemplate;
 
@@ -69,8 +70,9 @@ pub fn process_to_wire(process: &Introduction) -> PeerProcess {
         voters: process.voters.clone(),
         host: process.endpoint.host.to_string(),
         port: process.endpoint.port,
-        kraft_version: process.kraft_version,
-        loads_snapshots: process.loads_snapshots,
+        // Release 0.8.0 uses these two features only if its peers announce them.
+        kraft_version: *quorate_wire::KRAFT_VERSIONS.end(),
+        loads_snapshots: true,
         ..PeerProcess::default()
     }
 }
@@ -87,8 +89,6 @@ pub fn process_from_wire(process: &[PeerProcess]) -> Option<Introduction> {
         voters: process.voters.clone(),
         endpoint: Endpoint::new(&process.host, process.port),
         client_endpoint,
-        kraft_version: process.kraft_version,
-        loads_snapshots: process.loads_snapshots,
     })
 }
 

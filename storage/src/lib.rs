@@ -24,7 +24,6 @@ mod disk;
 mod error;
 mod log;
 mod recovery;
-mod released;
 mod segment;
 mod snapshot;
 mod tools;
@@ -82,7 +81,6 @@ pub use recovery::peer_repair::{
 };
 pub use recovery::resume::{OpenedLog, RecoveryReport};
 pub use recovery::strays::{is_log_dir, newest_snapshot_history_id, reject_foreign_snapshots};
-pub use released::*;
 pub use segment::BLOCK_BYTES;
 pub use snapshot::download::{Download, DownloadError};
 pub use snapshot::info::{SnapshotInfo, open_snapshot};

@@ -209,7 +209,7 @@ mod tests {
         )
     }
 
-    /// Explains the latency of voters that report nothing, such as those of an older release.
+    /// Explains the latency of voters that report nothing, such as Kafka nodes.
     fn explain(queue_ms: u64, flush_ms: [u64; 3], round_trip_ms: u64) -> Explanation {
         explain_measured(queue_ms, flush_ms, |_| VoterMeasurements {
             speed: None,

@@ -206,7 +206,7 @@ pub struct TargetDescription {
 pub enum Obstacle {
     /// The replica is not fetching from the leader.
     Silent,
-    /// The replica has not advertised an endpoint, or does not support kraft.version 1.
+    /// The replica has not advertised an endpoint, as is usual for a Kafka node.
     Unsupported,
     /// The replica is behind the high watermark by the given number of records. This is also
     /// reported, possibly with 0 records, for a replica that is not allowed to lead.

@@ -18,10 +18,9 @@
 //! A replacement waits for the other voters to be in sync because the new directory has neither the
 //! records nor the vote of the old one.
 //!
-//! A start id combines a random number with a number that changes when the directory is emptied.
-//! Because that number is part of the id, even leaders of older releases pass it on. A copy is
-//! detected only while both processes are reachable: copies that run one after the other, or on
-//! opposite sides of a partition, look like a restart.
+//! A start id combines a random number with a number that changes when the directory is emptied. A
+//! copy is detected only while both processes are reachable: copies that run one after the other,
+//! or on opposite sides of a partition, look like a restart.
 //!
 //! Voters also compare their configured voter ids, because two different lists can elect two
 //! leaders. When the log defines the voters, it also lists their directories, so only copies of a
@@ -68,16 +67,15 @@ const HAS_DISK_ID_MARKER: u64 = 0x5164;
 
 /// Builds a start id, which identifies one run of a process.
 ///
-/// `disk` stays the same across restarts and changes when the directory is wiped. Older releases
-/// store and forward the id as an opaque number.
+/// `disk` stays the same across restarts and changes when the directory is wiped.
 #[must_use]
 pub fn new_process_start_id(disk: u32, random: u64) -> u64 {
     const LOW: u64 = 0xff_ffff;
     HAS_DISK_ID_MARKER << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
 }
 
-/// Returns whether a [start id](crate#start-id) contains a disk identifier. Older releases use
-/// fully random ids.
+/// Returns whether a [start id](crate#start-id) contains a disk identifier. A Kafka node has the id
+/// 0, and a directory of release 0.2.0 has stored fully random ids.
 pub(crate) fn contains_disk_id(start: u64) -> bool {
     start >> 48 == HAS_DISK_ID_MARKER
 }
@@ -87,7 +85,7 @@ pub(crate) fn are_on_different_disks(one: u64, other: u64) -> bool {
     contains_disk_id(one) && contains_disk_id(other) && one >> 24 != other >> 24
 }
 
-/// The identity and capabilities that a process sends before its first message on a connection.
+/// The identity that a process sends before its first message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Introduction {
     /// The node id and directory id of the process.
@@ -100,10 +98,6 @@ pub struct Introduction {
     pub endpoint: Endpoint,
     /// The address of the process's client listener, if it has one.
     pub client_endpoint: Option<Endpoint>,
-    /// The highest kraft.version that the process supports. Version 1 adds voter changes.
-    pub kraft_version: i16,
-    /// Whether the process can catch up from a snapshot.
-    pub loads_snapshots: bool,
 }
 
 /// Why a process is refused.

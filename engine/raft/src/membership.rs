@@ -134,7 +134,7 @@ impl Raft {
                 if current.get(voter.key.id).is_some() {
                     return Err(VoterChangeError::AlreadyVoter);
                 }
-                if self.is_release_too_old_to_vote(voter.key) {
+                if self.is_unable_to_read_log(voter.key) {
                     return Err(VoterChangeError::Unsupported([voter.key.id].to_vec()));
                 }
                 if !self.has_caught_up(now, voter.key) {
@@ -343,10 +343,7 @@ impl Raft {
         let Some(progress) = leader.replica_progress_mut(sender.replica) else {
             return;
         };
-        progress.supports_snapshots = sender.loads_snapshots;
-        if sender.kraft_version < 1 {
-            return;
-        }
+        progress.is_quorate_node = true;
         sender.endpoint.clone_into_option(&mut progress.endpoint);
         let is_moved =
             |voter: &Voter| voter.key == sender.replica && voter.endpoint != sender.endpoint;
@@ -514,19 +511,14 @@ impl Raft {
             .ok_or(VoterChangeError::ConfiguredVoters)
     }
 
-    /// Returns whether an observer runs a release that is too old for it to become a voter.
-    fn is_release_too_old_to_vote(&self, key: ReplicaKey) -> bool {
+    /// Returns whether an observer cannot read the log version in use, and so must not vote. It may
+    /// have caught up before that version was raised.
+    fn is_unable_to_read_log(&self, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        // The observer may have caught up before the log version was raised.
-        let is_old = |known: &Progress| {
-            known.is_quorate_observer && known.endpoint.is_none()
-                || self
-                    .check_peer_can_read_log(known.sender_metadata)
-                    .is_some()
-        };
-        leader.observers.get(key).is_some_and(is_old)
+        let observer = leader.observers.get(key);
+        observer.is_some_and(|one| self.check_peer_can_read_log(one.sender_metadata).is_some())
     }
 
     /// Returns whether an observer is ready for promotion: it was caught up within the last
@@ -892,9 +884,8 @@ impl Raft {
             let is_free =
                 |key: &&ReplicaKey| voters.get(key.id).is_none() && self.has_caught_up(now, **key);
             let ready = joining.iter().filter(is_free);
-            let ready = ready.filter(|key| {
-                !self.is_release_too_old_to_vote(**key) && self.is_promotable(key.id)
-            });
+            let ready = ready
+                .filter(|key| !self.is_unable_to_read_log(**key) && self.is_promotable(key.id));
             let ready = ready.filter_map(|key| leader.observers.get(*key));
             let ready = ready.filter(|one| {
                 one.as_voter()

@@ -70,10 +70,10 @@ impl Raft {
 
 #[cfg(feature = "mutants")]
 impl Raft {
-    /// Emulates an older release that does not identify its log to peers, and reads log format
-    /// versions up to `readable_version`. Call this instead of [`Raft::load_history`].
-    pub fn act_as_older_release(&mut self, readable_version: u8) {
-        self.emulated_log_version = Some(readable_version);
+    /// Emulates a release that reads log versions only up to `readable_version`, so that the
+    /// simulator can test the gate for a new version.
+    pub fn limit_readable_log_version(&mut self, readable_version: u8) {
+        self.log_versions.readable_version = readable_version;
     }
 
     /// Returns whether the process with [start id](crate#start-id) `start` is accepted as voter
@@ -87,10 +87,6 @@ impl Raft {
         held.is_some_and(|held| held.process.start == start && held.disconnected_at.is_none())
     }
 
-    pub(crate) fn emulated_log_version(&self) -> Option<u8> {
-        self.emulated_log_version
-    }
-
     /// Resumes a candidacy after a restart, which is [`Mutant::RestartedLeaderKeepsEpoch`].
     pub fn stand_again(&mut self, now: Instant, out: &mut Outputs) {
         let voted = self.election_state().voted;
@@ -102,13 +98,5 @@ impl Raft {
             self.maybe_become_leader(now, out);
             self.run_after_input(now, out);
         }
-    }
-}
-
-#[cfg(not(feature = "mutants"))]
-#[allow(clippy::unused_self)]
-impl Raft {
-    pub(crate) const fn emulated_log_version(&self) -> Option<u8> {
-        None
     }
 }

@@ -160,8 +160,6 @@ pub struct Raft {
     pub(crate) rollback_guard: Option<RollbackGuard>,
     /// What this node has learned from its peers before it had a history id.
     pub(crate) early_contacts: EarlyContacts,
-    /// Whether this replica, as leader, lets an emptied voter regain its vote.
-    pub(crate) promotes_emptied_voters: bool,
     /// The evidence that this process runs on a copy of a directory, and must stop.
     pub(crate) clone_evidence: Option<&'static str>,
     /// The other directory that a leader was calling when it last reached this process instead.
@@ -175,8 +173,6 @@ pub struct Raft {
     /// The flushed offset before the last truncation, for [`Mutant::StaleFlushed`].
     #[cfg(feature = "mutants")]
     pub(crate) flushed_before_truncation: Offset,
-    #[cfg(feature = "mutants")]
-    pub(crate) emulated_log_version: Option<u8>,
 }
 
 impl Raft {

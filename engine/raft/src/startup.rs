@@ -47,8 +47,6 @@ pub struct StoredState {
     /// The first batches of the newest epochs, by ascending offset. `None` disables the checks
     /// against a rollback of all voters.
     pub epoch_checksums: Option<Vec<(Offset, EpochChecksum)>>,
-    /// Whether this replica, as leader, lets an emptied voter regain its vote.
-    pub promotes_emptied_voters: bool,
     /// The identity of this process, and the persisted table of which process acts as each voter.
     /// `None` disables process identity checks.
     pub process_identities: Option<(Introduction, Vec<Holder>)>,
@@ -62,9 +60,6 @@ pub struct StoredState {
     pub quorum_name_hash: Option<u64>,
     /// Whether the voters' addresses are new, so that no existing quorum can be using them.
     pub has_never_used_addresses: bool,
-    /// If set, the simulated replica emulates an older release that reads up to this log version.
-    #[cfg(feature = "mutants")]
-    pub emulated_log_version: Option<u8>,
 }
 
 impl StoredState {
@@ -80,15 +75,12 @@ impl StoredState {
             log_identity: None,
             first_batch_fingerprint: None,
             epoch_checksums: None,
-            promotes_emptied_voters: false,
             process_identities: None,
             may_lead: true,
             has_fast_failure_detection: false,
             bootstrap_policy: BootstrapPolicy::Ordered,
             quorum_name_hash: None,
             has_never_used_addresses: false,
-            #[cfg(feature = "mutants")]
-            emulated_log_version: None,
         }
     }
 }
@@ -137,11 +129,6 @@ impl Raft {
         }
         if let Some(checksums) = &stored.epoch_checksums {
             raft.enable_rollback_guard(checksums);
-        }
-        raft.promotes_emptied_voters = stored.promotes_emptied_voters;
-        #[cfg(feature = "mutants")]
-        if let Some(version) = stored.emulated_log_version {
-            raft.act_as_older_release(version);
         }
         raft.store_history_at_startup(now, store_history);
         raft.start(now, out);
@@ -215,12 +202,9 @@ impl Raft {
             called_as: None,
             responding_predecessor: None,
             first_fetched_at: None,
-            promotes_emptied_voters: false,
             planted_bug: PlantedBug::default(),
             #[cfg(feature = "mutants")]
             flushed_before_truncation: Offset(0),
-            #[cfg(feature = "mutants")]
-            emulated_log_version: None,
         };
         raft.state = raft.initial_role_state(now);
         raft

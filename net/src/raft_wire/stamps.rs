@@ -1,18 +1,25 @@
 //! Encodes and decodes *stamps*: the log history and version metadata that Quorate nodes attach to
 //! Raft messages.
+//!
+//! This module also decides which nodes run a release before 0.8.0, which the core then rejects.
+//! The response to a handshake names no release, so the decision rests on these signs:
+//!
+//! - From 0.3.0 on, every stamp has the highest log version that its sender reads.
+//! - Earlier releases send no stamps, just like Kafka. Their handshakes tell them apart.
 
-use quorate_client::outbound::SOFTWARE_NAME;
+use quorate_client::outbound::{Outbound, SOFTWARE_NAME};
 use quorate_raft::{
-    Epoch, EpochChecksum, FirstBatchFingerprint, HistoryId, LogLineage, Offset, OffsetAndEpoch,
-    QuorumNameHashes, RestoreGapState, SenderMetadata,
+    Epoch, EpochChecksum, FirstBatchFingerprint, HistoryId, LOG_VERSION_EXPIRY, LogLineage, Offset,
+    OffsetAndEpoch, QuorumNameHashes, RestoreGapState, SenderMetadata,
 };
 use quorate_wire::api_versions::ApiVersionsRequest;
-use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, NodeStamp, QUORATE_PEER_FEATURE};
 
-/// The software version prefixes of the Quorate releases whose ApiVersions request may lack the
-/// `process` field. Such a node is recognized by its software name and version instead, and is
-/// assumed to read only log format version 0.
-const LEGACY_VERSION_PREFIXES: [&str; 2] = ["0.1.", "0.2."];
+/// The highest log version that release 0.8.0 reads. All earlier releases stop below it.
+const SUPPORTED_READABLE_LOG_VERSION_MIN: u8 = LOG_VERSION_EXPIRY;
+
+/// The software version prefixes of the releases that send no stamps.
+const STAMPLESS_VERSION_PREFIXES: [&str; 2] = ["0.1.", "0.2."];
 
 /// Borrows the `stamp` field (the sender's log compatibility metadata) of a Raft request or
 /// response, mutably or immutably.
@@ -50,7 +57,9 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
         readable_version: stamp.readable_log_version.cast_signed(),
         stored_version: stamp.stored_log_version.cast_signed(),
         wanted_version: stamp.requested_log_version.cast_signed(),
-        locates_retries: stamp.supports_retry_offset_lookup,
+        // Release 0.8.0 uses these two features only if its peers announce them.
+        locates_retries: true,
+        promotes_emptied_voters: stamp.is_leader,
         committed_voters_end: stamp
             .committed_voters_position
             .map_or(0, |record| record.offset.0 + 1),
@@ -63,7 +72,6 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
         is_building_key_index: stamp.is_building_key_index,
         fetched_epoch_checksum: epoch_checksum_to_wire(stamp.fetched_epoch_checksum),
         committed_epoch_checksum: epoch_checksum_to_wire(stamp.committed_epoch_checksum),
-        promotes_emptied_voters: stamp.promotes_emptied_voters,
         leader_address_checksum: stamp.leader_address_checksum.cast_signed(),
         names_voters: stamp.has_voters_in_log,
         founding_list: stamp.bootstrap_voters_checksum.cast_signed(),
@@ -98,11 +106,11 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
             multi_voter_record_offset: Some(wire.several_since)
                 .filter(|offset| *offset > NO_OFFSET),
         },
-        is_older_release: false,
+        is_unsupported_release: wire.readable_version.cast_unsigned()
+            < SUPPORTED_READABLE_LOG_VERSION_MIN,
         readable_log_version: wire.readable_version.cast_unsigned(),
         stored_log_version: wire.stored_version.cast_unsigned(),
         requested_log_version: wire.wanted_version.cast_unsigned(),
-        supports_retry_offset_lookup: wire.locates_retries,
         committed_voters_position: (wire.committed_voters_end > 0).then(|| {
             OffsetAndEpoch::new(
                 Offset(wire.committed_voters_end - 1),
@@ -116,7 +124,7 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
         has_readers: false,
         fetched_epoch_checksum: epoch_checksum_from_wire(wire.fetched_epoch_checksum),
         committed_epoch_checksum: epoch_checksum_from_wire(wire.committed_epoch_checksum),
-        promotes_emptied_voters: wire.promotes_emptied_voters,
+        is_leader: wire.promotes_emptied_voters,
         leader_address_checksum: wire.leader_address_checksum.cast_unsigned(),
         has_voters_in_log: wire.names_voters,
         bootstrap_voters_checksum: wire.founding_list.cast_unsigned(),
@@ -175,23 +183,32 @@ pub fn response_compatibility_stamp(response: &ApiResponse) -> Option<SenderMeta
     stamp_of!(ApiResponse, response, &).and_then(compatibility_stamp_from_wire)
 }
 
-/// Infers an older Quorate node's log compatibility metadata from its ApiVersions request. Older
-/// releases do not attach this metadata to their Raft messages.
-///
-/// Returns `None` if the sender is not recognized as a Quorate node.
+/// Returns a substitute for the stamps of a node that has connected with `handshake`, if its
+/// release sends none.
 #[must_use]
-pub fn infer_compatibility_stamp(request: &ApiVersionsRequest) -> Option<SenderMetadata> {
-    if let Some(process) = request.process.first() {
-        return Some(SenderMetadata::for_older_release(u8::from(
-            process.kraft_version > 0,
-        )));
+pub fn stampless_caller_metadata(handshake: &ApiVersionsRequest) -> Option<SenderMetadata> {
+    let has_prefix = |prefix| handshake.client_software_version.starts_with(prefix);
+    let is_stampless = handshake.client_software_name == SOFTWARE_NAME
+        && STAMPLESS_VERSION_PREFIXES.into_iter().any(has_prefix);
+    is_stampless.then(unsupported_release_metadata)
+}
+
+/// Returns a substitute for the stamps of the node that `link` has reached, if its release sends
+/// none. Such a release does not know AskState either.
+///
+/// A missing stamp alone proves nothing, because every release omits it from a refusal that the
+/// core has not seen, such as one for a wrong cluster id.
+pub(crate) fn stampless_responder_metadata(link: &Outbound) -> Option<SenderMetadata> {
+    let is_stampless =
+        link.peer_has_feature(QUORATE_PEER_FEATURE) && link.version_of(ApiKey::AskState).is_none();
+    is_stampless.then(unsupported_release_metadata)
+}
+
+fn unsupported_release_metadata() -> SenderMetadata {
+    SenderMetadata {
+        is_unsupported_release: true,
+        ..SenderMetadata::default()
     }
-    let version = &request.client_software_version;
-    let is_first = LEGACY_VERSION_PREFIXES
-        .iter()
-        .any(|old| version.starts_with(old));
-    (request.client_software_name == SOFTWARE_NAME && is_first)
-        .then(|| SenderMetadata::for_older_release(0))
 }
 
 fn epoch_checksum_to_wire(checksum: Option<EpochChecksum>) -> i64 {

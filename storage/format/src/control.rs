@@ -117,7 +117,7 @@ fn leader_change_batch_with_tags(
 }
 
 /// Returns whether `batch` is a LeaderChange that clears consumer group membership, as those of
-/// older releases do.
+/// Kafka and release 0.2.0 do.
 pub fn clears_group_memberships(batch: &[u8]) -> bool {
     first_control_record_value(batch, LEADER_CHANGE_RECORD_TYPE).is_some_and(|mut value| {
         decode_value(LEADER_CHANGE_RECORD_TYPE, &mut value).is_none()

@@ -33,9 +33,7 @@ pub struct Survivor {
 /// The faults that [`read_survivor`] tolerates.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tolerance {
-    /// Only what a start tolerates.
-    Strict,
-    /// Also a missing epoch checkpoint or log identity.
+    /// What a start tolerates, and a missing epoch checkpoint or log identity.
     Salvage,
     /// Also marks and a vote that were copied at another time than the records.
     LiveCopy,
@@ -54,7 +52,7 @@ pub(crate) fn read_survivor<D: Disk>(
     let inspection = InspectionParams {
         dir,
         mmap_below_offset: None,
-        may_rebuild_missing_metadata: tolerance != Tolerance::Strict,
+        may_rebuild_missing_metadata: true,
         ignores_recovery_marks: is_live_copy,
         topic_id: None,
         index_interval_bytes: 4096,

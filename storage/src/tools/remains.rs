@@ -158,13 +158,13 @@ impl SurvivingLog {
 
     /// Returns the epoch and CRC of the batch at offset 0, if it is known to be committed.
     ///
-    /// Older releases store no committed offset. In their logs, the batch is assumed to be
+    /// Kafka and release 0.2.0 store no committed offset. In their logs, the batch is assumed to be
     /// committed once clients have appended records.
     fn first_committed_epoch_and_crc(&self) -> Option<(Epoch, u32)> {
-        let is_older = self.history == StoredHistory::default();
+        let lacks_history = self.history == StoredHistory::default();
         let is_committed = self.history.committed_offset > Offset(0)
             || self.history.history_id.id != 0
-            || is_older && self.summary.log_end > BOOTSTRAP_RECORDS_END_MAX;
+            || lacks_history && self.summary.log_end > BOOTSTRAP_RECORDS_END_MAX;
         let mut first = None;
         if is_committed && self.inspection.log_start.offset == Offset(0) {
             // Damage is reported when the records are checked.

@@ -218,7 +218,7 @@ fn mix_into_hash(hash: u64, number: u64) -> u64 {
         .rotate_left(31)
 }
 
-/// Returns whether an interrupted [`restore_backup`](crate::restore_backup) may have left a file of
+/// Returns whether an interrupted [`Restore`] may have left a file of
 /// this name.
 #[must_use]
 pub fn is_left_by_restore(name: &str) -> bool {

@@ -426,7 +426,7 @@ fn producer_state_survives_a_clean_stop() {
     assert_eq!(events.last(), Some(&LogEvent::Closed));
     let trusted = open_log(disk.clone(), config(SEGMENT), common::QUORUM_EPOCH).unwrap();
     assert_eq!(trusted.report.batches, None);
-    assert_eq!(trusted.producers.len(), 7);
+    assert_eq!(trusted.producers.producers.count(), 7);
     let read = open_log(disk, config(SEGMENT), common::QUORUM_EPOCH).unwrap();
     assert_eq!(read.report.batches, Some(200));
     assert!(read.producers.is_same(&trusted.producers));

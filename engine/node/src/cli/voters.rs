@@ -182,7 +182,7 @@ pub(super) fn promotion_wait_reason(target: &TargetInfo) -> Option<String> {
     Some(match target.waits_for? {
         TargetWait::Lagging(records) => format!("node {id} lacks {records} records"),
         TargetWait::Unsupported => {
-            format!("node {id} cannot be a voter: its release does not support kraft.version 1")
+            format!("node {id} cannot be a voter, because the leader does not know its address")
         }
         TargetWait::Unreachable => format!(
             "node {id} or the leader cannot be reached at the peer address that it advertises. \

@@ -25,6 +25,7 @@ mod key_index_file;
 mod latency;
 mod logging;
 mod lost_records;
+mod oldest_release;
 mod own_files;
 mod pages;
 mod quota;

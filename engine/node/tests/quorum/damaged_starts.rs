@@ -5,7 +5,7 @@ use crate::common::{
     stop_and_compare, voters, wait_for,
 };
 use crate::quorum::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
-use quorate_storage::{NewVoters, restore_backup};
+use quorate_storage::{FileDisk, GapRule, NewVoters, OFFSET_GAP, Restore};
 use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -128,9 +128,14 @@ fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestRes
     save.arg(&backup);
     run(save, "", WAIT_TIMEOUT).expect_success();
     fs::create_dir(&restored)?;
-    let first = NewVoters::Configured(&[1]);
-    let foreign = restore_backup(&backup, &restored, Some("other"), first, &mut |_| ())?;
-    let foreign = foreign.path(&restored);
+    let restore = Restore {
+        path: &backup,
+        dir: &restored,
+        cluster_id: Some("other"),
+        voters: NewVoters::Configured(&[1]),
+        gap: GapRule::Offsets(OFFSET_GAP),
+    };
+    let foreign = restore.run(&FileDisk, &mut |_| ())?.path(&restored);
     own.stop(1)?;
     for (file, name, words) in [
         (&exported, name, "is an export"),

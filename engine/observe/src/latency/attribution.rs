@@ -1,8 +1,8 @@
 //! Splits the time that a voter takes to acknowledge a record among its link, its CPU and its disk.
 //!
-//! The leader times only the whole. A voter of this release reports its own flushes and its waits
-//! for a CPU, so time that none of the three explains can be called unknown. For any other voter,
-//! all time besides the round trip counts as its disk.
+//! The leader times only the whole. A Quorate voter reports its own flushes and its waits for a
+//! CPU, so time that none of the three explains can be called unknown. For a Kafka voter, all time
+//! besides the round trip counts as its disk.
 
 use super::report::VoterLatency;
 use quorate_raft::NodeSpeed;

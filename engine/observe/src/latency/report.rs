@@ -1,7 +1,7 @@
 //! The leader's latency report, as `quorate quorum describe` and the status page show it.
 //!
 //! The report travels as JSON in the error message of a successful DescribeQuorum response. Kafka's
-//! clients ignore that field without an error, and older nodes forward it unchanged.
+//! clients ignore that field without an error.
 
 use super::millis::format_millis;
 use super::slow_parts::SlowPart;
@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 /// The wait for a CPU from which a voter's line mentions it.
 const MENTIONED_CPU_WAIT_US: u64 = 1_000;
 
-/// What the leader reports. The fields are empty if the leader runs a release that lacks them.
+/// What the leader reports. The fields are empty if the leader is a Kafka node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LatencyReport {
@@ -23,13 +23,12 @@ pub struct LatencyReport {
     /// The status page of the leader, if it has one.
     pub leader_page: Option<StatusPage>,
     /// The parts of the voters that are measured to be slow.
-    #[serde(default)]
     pub slow_parts: Vec<SlowPart>,
 }
 
-/// A report on the wire. Release 0.7.0 drops a report with a stage that it does not know, so the
-/// report names the closest older stage, and the exact one travels beside it.
-#[derive(Default, Serialize, Deserialize)]
+/// A report on the wire. A leader of release 0.8.0 puts only an approximation into `slowest_stage`,
+/// and the true stage into `exact_stage`.
+#[derive(Default, Deserialize)]
 struct EncodedReport {
     #[serde(flatten)]
     report: LatencyReport,
@@ -84,10 +83,8 @@ pub struct VoterLatency {
     /// Whether `total_us` is the age of an append that the voter has still not acknowledged.
     pub is_stalled: bool,
     /// The part of `total_us` in which the voter waited for a CPU.
-    #[serde(default)]
     pub cpu_us: u64,
     /// The part of `total_us` that no measurement explains. What remains is the disk.
-    #[serde(default)]
     pub unknown_us: u64,
 }
 
@@ -135,23 +132,9 @@ impl LatencyReport {
 
     /// Attaches the report to a response, unless that reports an error.
     pub fn attach_to_response(&self, response: &mut DescribeQuorumPartitionResponse) {
-        if !response.error_code.is_none() {
-            return;
+        if response.error_code.is_none() {
+            response.error_message = serde_json::to_string(self).ok();
         }
-        let mut report = self.clone();
-        let exact_stage = report.commit_latency.as_mut().map(|latency| {
-            let closest = match latency.slowest_stage {
-                Stage::Cpu => Stage::Queue,
-                Stage::Unknown => Stage::Acknowledgement,
-                released => released,
-            };
-            std::mem::replace(&mut latency.slowest_stage, closest)
-        });
-        let encoded = EncodedReport {
-            report,
-            exact_stage,
-        };
-        response.error_message = serde_json::to_string(&encoded).ok();
     }
 
     /// Formats the report. The lines name no role, because scripts search the table for those.
@@ -261,8 +244,10 @@ impl fmt::Display for Stage {
 mod tests {
     use super::*;
 
+    const CPU_LINE: &str = "commit latency 102.00 ms   slowest stage: cpu of node 1 (100.00 ms)";
+
     #[test]
-    fn new_stage_reaches_this_release_and_leaves_the_report_readable_for_an_older_one() {
+    fn attached_report_is_read_back_from_the_response() {
         let report = LatencyReport {
             commit_latency: Some(CommitLatency {
                 mean_us: 102_000,
@@ -275,12 +260,20 @@ mod tests {
         };
         let mut response = DescribeQuorumPartitionResponse::default();
         report.attach_to_response(&mut response);
-        let text = response.error_message.as_deref().unwrap();
-        assert!(text.contains(r#""slowest_stage":"queue""#), "{text}");
-        let line = "commit latency 102.00 ms   slowest stage: cpu of node 1 (100.00 ms)";
-        assert_eq!(
-            LatencyReport::from_response(&response).format_lines(1),
-            [line]
-        );
+        let lines = LatencyReport::from_response(&response).format_lines(1);
+        assert_eq!(lines, [CPU_LINE]);
+    }
+
+    #[test]
+    fn exact_stage_of_a_leader_of_0_8_0_replaces_its_approximation() {
+        let text = r#"{"commit_latency": {"mean_us": 102000, "slowest_stage": "queue",
+            "stage_us": 100000, "voter_id": 1, "voters": []}, "leader_page": null,
+            "slow_parts": [], "exact_stage": "cpu"}"#;
+        let response = DescribeQuorumPartitionResponse {
+            error_message: Some(text.to_owned()),
+            ..Default::default()
+        };
+        let lines = LatencyReport::from_response(&response).format_lines(1);
+        assert_eq!(lines, [CPU_LINE]);
     }
 }

@@ -156,16 +156,15 @@ impl Raft {
     /// Enables the failure detector after a successful response. Disables it after an error,
     /// because the follower then backs off and expects no response.
     ///
-    /// The detector stays off if the leader is a Kafka node or runs an older release, because such
-    /// a leader may not confirm its reads with a majority.
+    /// The detector stays off if the leader is a Kafka node, which sends no `stamp`, because such a
+    /// leader may not confirm its reads with a majority.
     pub(crate) fn toggle_failure_detector(
         &mut self,
         was_good: bool,
         stamp: Option<&SenderMetadata>,
     ) {
         if let State::Follower(follower) = &mut self.state {
-            follower.silence_timer.is_enabled =
-                was_good && stamp.is_some_and(|stamp| !stamp.is_older_release);
+            follower.silence_timer.is_enabled = was_good && stamp.is_some();
         }
     }
 }

@@ -394,8 +394,8 @@ impl Raft {
     /// voter, and has not learned that voter's entry again.
     ///
     /// A vote that carries a history id (the id shared by all replicas of a log) rules out a wipe,
-    /// whereas the connection handshake proves nothing. Votes from Kafka nodes and older releases
-    /// cannot carry that id, and are trusted without it.
+    /// whereas the connection handshake proves nothing. Votes from Kafka nodes cannot carry that
+    /// id, and are trusted without it.
     fn may_have_wiped_disk(
         &self,
         id: NodeId,
@@ -406,30 +406,29 @@ impl Raft {
         let is_unknown = identities.is_some_and(|known| {
             known.has_lost_voter_table && !known.voter_processes.contains_key(&id)
         });
-        let lacks_id = |stamp: &SenderMetadata| !stamp.is_older_release && stamp.history_id.id == 0;
-        is_unknown && (!is_vote || stamp.is_some_and(lacks_id))
+        is_unknown && (!is_vote || stamp.is_some_and(|stamp| stamp.history_id.id == 0))
     }
 
     /// Returns whether to ignore a vote because the voter's log is empty.
     ///
-    /// A node created by an older release may not know the other voters' disks. Its quorum is not
-    /// new, so an empty voter was probably wiped. A quorum of two is safe, because each voter has
-    /// all committed records.
+    /// A directory that Kafka or release 0.2.0 has created may not know the other voters' disks.
+    /// Its quorum is not new, so an empty voter was probably wiped. A quorum of two is safe,
+    /// because each voter has all committed records.
     fn is_vote_of_empty_log_unsafe(&self, stamp: Option<&SenderMetadata>) -> bool {
         stamp.is_some_and(|stamp| stamp.has_empty_log())
-            && self.is_log_from_older_release()
+            && self.is_log_without_joined_epoch()
             && self.voters().len() > 2
     }
 
     /// Returns the node id and known directory id to put in a Vote request to the statically
     /// configured voter `id`.
     ///
-    /// A process with a different directory then rejects the request itself. This matters because
-    /// Quorate's first release does not report its directory.
+    /// A process with a different directory then rejects the request itself. This matters because a
+    /// Kafka node that has taken the voter's address does not report its directory.
     ///
     /// Returns `None` if:
     ///
-    /// - The voter is not known to have run this release.
+    /// - The voter is not known to be a Quorate node.
     /// - There are fewer than three voters, or the log defines the voters.
     /// - This replica is waiting to create a new quorum together with all configured voters.
     pub(crate) fn known_replica_key(&self, id: NodeId) -> Option<ReplicaKey> {

@@ -477,7 +477,7 @@ impl Raft {
     }
 
     /// Applies the bootstrap rules to a vote granted by `from`, and returns whether it counts. The
-    /// candidate must check this, because older releases grant votes without these rules.
+    /// candidate must check this, because Kafka nodes grant votes without these rules.
     pub(crate) fn accept_bootstrap_vote(
         &mut self,
         from: NodeId,

@@ -10,14 +10,13 @@
 //! - **The first leader**, elected with such a log, generates the id when its first record is
 //!   committed. No later leader has an empty log.
 //! - **Any other leader** adopts the id of a replica whose log matches its own, or generates one
-//!   after every voter has reported in its epoch that it has none. This is how logs from older
-//!   releases get an id.
+//!   after every voter has reported in its epoch that it has none. This is how a log that Kafka or
+//!   release 0.2.0 has created gets an id.
 //!
 //! A leader persists a new id before announcing it, and followers adopt their leader's id. The id
-//! is not a log record, so older releases and Kafka nodes never see it. If it were a record, older
-//! releases would drop it from their snapshots, and a later leader would generate a second id. Logs
-//! without an id are distinguished by the checksum of their first batch and by their
-//! [`LogLineage`].
+//! is not a log record, so Kafka nodes never see it. If it were a record, they would drop it from
+//! their snapshots, and a later leader would generate a second id. Logs without an id are
+//! distinguished by the checksum of their first batch and by their [`LogLineage`].
 //!
 //! The history file also stores:
 //!
@@ -193,10 +192,11 @@ impl Raft {
             quorum_name_hash: stored.quorum_name_hash,
             restore_gap: stored.restore_gap,
         };
-        // Older releases store no committed offset. If clients have appended, the first batch is
-        // most likely committed, so a leader with a different first batch has a different history.
+        // Kafka and release 0.2.0 store no committed offset. If clients have appended, the first
+        // batch is most likely committed, so a leader with a different first batch has a different
+        // history.
         let has_appends = self.log.end() > BOOTSTRAP_RECORDS_END_MAX;
-        if stored == StoredHistory::default() && self.is_log_from_older_release() && has_appends {
+        if stored == StoredHistory::default() && self.is_log_without_joined_epoch() && has_appends {
             self.log_identity.current_identity.committed_offset = Offset(1);
         }
         self.log_versions.stored_version = log_version;
@@ -400,12 +400,12 @@ impl Raft {
         is_past && self.is_only_voter()
     }
 
-    /// Returns whether the log was created by an older release, which did not store the epoch in
-    /// which the replica joined its quorum.
+    /// Returns whether the log was created by Kafka or by release 0.2.0, which do not store the
+    /// epoch in which the replica joined its quorum.
     ///
     /// Returns `false` if no quorum has accepted the data directory yet. There the epoch can also
     /// be missing because the quorum's first leader crashed before storing it.
-    pub(crate) fn is_log_from_older_release(&self) -> bool {
+    pub(crate) fn is_log_without_joined_epoch(&self) -> bool {
         let InMemoryLogIdentity {
             history_id,
             joined_epoch,
@@ -418,8 +418,8 @@ impl Raft {
     }
 
     /// Recovers `joined_epoch` for a first leader that crashed before storing it. Otherwise its log
-    /// would later appear to come from an older release, and would be exempt from the quorum name
-    /// check.
+    /// would later appear to come from Kafka or release 0.2.0, and would be exempt from the quorum
+    /// name check.
     pub(crate) fn recover_joined_epoch(&mut self) {
         let first = self.log.epochs().first().map(|first| first.epoch);
         let has_others = !self.is_only_voter();
@@ -581,11 +581,8 @@ impl Raft {
 /// Returns whether a voter definitely has no [history id](crate#history-id) and is not about to
 /// generate one.
 ///
-/// A voter that runs an older release may have the id on disk without reporting it. Kafka nodes
-/// never have it.
+/// Kafka nodes send no metadata, and never have the id.
 fn is_known_to_lack_history_id(voter: &Progress) -> bool {
-    let lacks_id = |stamp: SenderMetadata| {
-        !stamp.is_older_release && !stamp.is_bootstrapping && stamp.history_id.id == 0
-    };
+    let lacks_id = |stamp: SenderMetadata| !stamp.is_bootstrapping && stamp.history_id.id == 0;
     voter.flushed_end_offset.is_some() && voter.sender_metadata.is_none_or(lacks_id)
 }

@@ -119,7 +119,7 @@ impl Raft {
 
 impl SenderMetadata {
     /// Returns whether the request was sent to an address that the sender's voter set does not
-    /// list, such as a bootstrap server. Older releases do not tell.
+    /// list, such as a bootstrap server.
     pub(crate) fn is_sent_to_unlisted_address(&self) -> bool {
         self.voter_keys_checksum != 0 && self.listed_address_checksum == 0
     }

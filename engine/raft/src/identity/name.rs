@@ -3,7 +3,7 @@
 //!
 //! The first leader stores its configured name, and followers adopt their leader's name. An unnamed
 //! quorum takes a name once all its voters are configured with it. From then on, the stored name
-//! takes precedence. Older releases send no name and are not checked.
+//! takes precedence. Kafka nodes send no name and are not checked.
 
 use crate::identity::stamp::SenderMetadata;
 use crate::mutant::Mutant;
@@ -13,7 +13,7 @@ use crate::replication::progress::Progress;
 /// The placeholder hash for a node with no configured quorum name.
 const UNNAMED_QUORUM_HASH: u64 = 1;
 
-/// The hashes of the quorum names that a node sends to its peers. Both are 0 for an older release.
+/// The hashes of the quorum names that a node sends to its peers. Both are 0 for a Kafka node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuorumNameHashes {
     /// The hash of the persisted quorum name, or 0 if there is none.
@@ -63,7 +63,7 @@ impl Raft {
         // A leader may admit a node and send it records before the id and the name are stored.
         let lacks_history = self.bootstrap.formats_own_directory()
             && self.history_id().id == 0
-            && !self.is_log_from_older_release();
+            && !self.is_log_without_joined_epoch();
         QuorumNameHashes {
             stored_hash: self.log_identity.current_identity.quorum_name_hash,
             configured_hash: self
@@ -82,7 +82,6 @@ impl Raft {
             self.quorum_name_hashes()
                 .conflicts_with(stamp.quorum_name_hashes)
         }) && self.log_identity.is_enabled()
-            && self.emulated_log_version().is_none()
     }
 
     /// Chooses the quorum name to persist, if this replica is the leader and has not stored one
@@ -125,7 +124,7 @@ mod tests {
             is_new_node,
         };
         let production = names(5, 6, false);
-        let older = QuorumNameHashes::default();
+        let kafka = QuorumNameHashes::default();
         for (one, other, contradict) in [
             (production, names(0, 5, true), false),
             (production, names(0, 6, true), true),
@@ -138,7 +137,7 @@ mod tests {
                 true,
             ),
             (names(0, 5, true), names(0, 7, true), true),
-            (older, names(0, 7, true), false),
+            (kafka, names(0, 7, true), false),
         ] {
             assert_eq!(one.conflicts_with(other), contradict, "{one:?} {other:?}");
             assert_eq!(other.conflicts_with(one), contradict, "{other:?} {one:?}");

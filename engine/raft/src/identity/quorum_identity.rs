@@ -57,9 +57,6 @@ impl Raft {
     /// Returns the identity that this replica announces, or `None` if it sends no metadata.
     #[inline(always)]
     pub(super) fn quorum_identity(&self) -> Option<QuorumIdentity> {
-        if self.emulated_log_version().is_some() {
-            return Some(QuorumIdentity::default());
-        }
         self.log_identity.is_enabled().then(|| QuorumIdentity {
             history_id: self.log_identity.announced_id(),
             is_bootstrapping: self.is_creating_new_log(),

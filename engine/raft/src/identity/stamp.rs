@@ -48,17 +48,14 @@ pub struct SenderMetadata {
     /// Log positions that help to detect unrelated logs when one side has no
     /// [history id](crate#history-id).
     pub log_lineage: LogLineage,
-    /// Whether the sender runs an older release that neither identifies its log nor negotiates the
-    /// log format version.
-    pub is_older_release: bool,
+    /// Whether the sender runs a release before 0.8.0. The receiver's transport sets this field.
+    pub is_unsupported_release: bool,
     /// The highest log format version that the sender can read.
     pub readable_log_version: u8,
     /// The log format version persisted in the sender's data directory.
     pub stored_log_version: u8,
     /// The log format version that the sender, as leader, asks all voters to persist.
     pub requested_log_version: u8,
-    /// Whether the sender, as leader, searches its log for the offset of an old retried batch.
-    pub supports_retry_offset_lookup: bool,
     /// The position of the sender's last committed voters record, if that lists several voters.
     /// Leaders and observers send none.
     pub committed_voters_position: Option<OffsetAndEpoch>,
@@ -73,8 +70,8 @@ pub struct SenderMetadata {
     pub is_building_key_index: bool,
     /// Whether the sender serves readers as a follower or an observer.
     pub has_readers: bool,
-    /// Whether the sender, as leader, lets an emptied voter regain its vote.
-    pub promotes_emptied_voters: bool,
+    /// Whether the sender is the leader.
+    pub is_leader: bool,
     /// The checksum of the address at which the sender, as an observer, has reached its leader. 0
     /// if there is none.
     pub leader_address_checksum: u32,
@@ -147,22 +144,10 @@ impl LogLineage {
 }
 
 impl SenderMetadata {
-    /// Creates placeholder metadata for a peer whose older release attaches none to its messages.
-    /// The peer reads log format versions up to `readable_log_version`.
-    #[must_use]
-    pub fn for_older_release(readable_log_version: u8) -> Self {
-        Self {
-            is_older_release: true,
-            readable_log_version,
-            ..Self::default()
-        }
-    }
-
     /// Returns whether the sender's log is known to have no records and no
     /// [history id](crate#history-id).
     pub(crate) fn has_empty_log(&self) -> bool {
-        let has_history =
-            self.is_older_release || self.is_bootstrapping || self.history_id.is_known();
+        let has_history = self.is_bootstrapping || self.history_id.is_known();
         !has_history && self.log_lineage.last_epoch.is_none()
     }
 
@@ -213,8 +198,10 @@ pub enum PeerRejectionReason {
     /// The process has voters that this sole voter lacks, but its log does not list this node's
     /// address. So it belongs to a clone of this quorum.
     GrownClone,
-    /// The process runs a release that is too old to read the log.
-    Release {
+    /// The process runs a release before 0.8.0.
+    UnsupportedRelease,
+    /// The process cannot read the log, because it is a Kafka node or its release is too old.
+    UnreadableLog {
         /// The log format version that the quorum uses.
         needed: u8,
     },
@@ -238,9 +225,6 @@ impl Raft {
     /// is called.
     #[must_use]
     pub fn sender_metadata(&self) -> Option<SenderMetadata> {
-        if let Some(readable_version) = self.emulated_log_version() {
-            return Some(SenderMetadata::for_older_release(readable_version));
-        }
         let identity = self.quorum_identity()?;
         Some(SenderMetadata {
             history_id: identity.history_id,
@@ -249,18 +233,17 @@ impl Raft {
             fetched_epoch_checksum: self.fetched_epoch_checksum(),
             committed_epoch_checksum: self.committed_epoch_checksum(),
             log_lineage: identity.log_lineage,
-            is_older_release: false,
+            is_unsupported_release: false,
             readable_log_version: self.log_versions.readable_version,
             stored_log_version: self.log_versions.stored_version,
             requested_log_version: self.requested_log_version(),
-            supports_retry_offset_lookup: true,
             committed_voters_position: self.committed_voters_position(),
             voter_keys_checksum: self.voter_keys_checksum(),
             listed_address_checksum: 0,
             is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
             is_building_key_index: self.is_building_key_index(),
             has_readers: self.has_readers,
-            promotes_emptied_voters: self.announces_promotion_of_emptied_voters(),
+            is_leader: matches!(self.state, State::Leader(_)),
             leader_address_checksum: self.reached_leader_address_checksum(),
             has_voters_in_log: self.has_voters_in_log(),
             bootstrap_voters_checksum: self.bootstrap_voters_checksum(),
@@ -321,14 +304,18 @@ impl Raft {
             return Some(reason);
         }
         self.update_bootstrap_from_peer(now, id, stamp);
-        let mismatch = self.history_mismatch(stamp);
-        if matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_)) {
-            if let Some(reason) = mismatch.or_else(|| self.check_peer_can_read_log(stamp)) {
-                return Some(reason);
+        let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
+        if let Some(mismatch) = self.history_mismatch(stamp) {
+            if !is_fetch {
+                self.step_down_for_existing_quorum(now, stamp?.history_id.restore_origin_id, out);
             }
-        } else if mismatch.is_some() {
-            self.step_down_for_existing_quorum(now, stamp?.history_id.restore_origin_id, out);
-            return mismatch;
+            return Some(mismatch);
+        }
+        if let Some(reason) = check_release(stamp) {
+            return Some(reason);
+        }
+        if is_fetch && let Some(reason) = self.check_peer_can_read_log(stamp) {
+            return Some(reason);
         }
         let stamp = stamp.as_ref()?;
         if self.is_misdirected(stamp) && !self.has_planted_bug(Mutant::MisdirectedVoterHeard) {
@@ -360,9 +347,9 @@ impl Raft {
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
         self.update_bootstrap_from_peer(now, from, stamp);
-        if let Some(mismatch) = self.history_mismatch(stamp) {
-            self.reject_peer(now, from, mismatch, out);
-            // Treat a node of another quorum like a closed port.
+        if let Some(reason) = self.history_mismatch(stamp).or(check_release(stamp)) {
+            self.reject_peer(now, from, reason, out);
+            // Treat the rejected node like a closed port.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
         if !self.check_peer_restore_gap(from, stamp, out) {
@@ -508,7 +495,10 @@ impl Raft {
             PeerRejectionReason::Outgrown => {
                 "a voter that was added after this directory was copied"
             }
-            PeerRejectionReason::Release { .. } => "a process whose release cannot read the log",
+            PeerRejectionReason::UnsupportedRelease => "a process of a release before 0.8.0",
+            PeerRejectionReason::UnreadableLog { .. } => {
+                "a process whose release cannot read the log"
+            }
         };
         self.report_conflict(what, Some(id), out);
     }
@@ -522,6 +512,14 @@ impl Raft {
             known.id != id || is_elsewhere || is_leader
         });
     }
+}
+
+/// Rejects a node of a release before 0.8.0.
+///
+/// This guard runs after those for the bootstrap and the history, so that even a rejected node
+/// keeps an empty one from starting a second quorum.
+fn check_release(stamp: Option<SenderMetadata>) -> Option<PeerRejectionReason> {
+    (stamp?.is_unsupported_release).then_some(PeerRejectionReason::UnsupportedRelease)
 }
 
 #[cfg(test)]
@@ -621,7 +619,6 @@ mod tests {
             (unknown, named, false),
             (unknown, founding, false),
             (unknown, restored, false),
-            (SenderMetadata::for_older_release(1), named, false),
         ] {
             assert_eq!(
                 one.proves_different_quorum(&other),

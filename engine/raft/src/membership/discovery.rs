@@ -6,8 +6,8 @@
 //!
 //! A probe is a Fetch in epoch 0. That epoch has no leader, so every node rejects the request and
 //! names its own leader, and none treats it as an acknowledgement. Unlike a dedicated request, this
-//! also works with Kafka nodes and older releases. Each address gets its own peer id, so a probe
-//! neither waits for nor replaces a Vote or Fetch. A hung process delays only its own probe.
+//! also works with Kafka nodes. Each address gets its own peer id, so a probe neither waits for nor
+//! replaces a Vote or Fetch. A hung process delays only its own probe.
 //!
 //! Discovery is inactive until [`Raft::identify`] is called.
 

@@ -28,10 +28,6 @@ use quorate_types::{Endpoint, Instant, NodeId, ReplicaKey, Voter};
 const FETCH_TIMEOUTS_UNTIL_CALLED: u64 = 3;
 
 impl Raft {
-    pub(crate) fn announces_promotion_of_emptied_voters(&self) -> bool {
-        self.promotes_emptied_voters && matches!(self.state, State::Leader(_))
-    }
-
     /// Returns whether this node has a new directory in the place of a voter, and lacks the vote
     /// until its leader or an operator promotes it.
     ///
@@ -42,7 +38,8 @@ impl Raft {
         let (State::Follower(follower), Some(record)) = (&self.state, self.voters_record()) else {
             return false;
         };
-        if self.is_voter() || !follower.leader_promotes_emptied_voters {
+        // A Kafka leader never promotes a node by itself.
+        if self.is_voter() || !follower.has_quorate_leader {
             return false;
         }
         let local = self.config.local;
@@ -105,8 +102,8 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let ReplicaKey { id, .. } = process.replica;
-        let is_emptied = self.promotes_emptied_voters
-            && (self.voters().get(id)).is_some_and(|old| !old.key.matches(process.replica));
+        let is_emptied =
+            (self.voters().get(id)).is_some_and(|old| !old.key.matches(process.replica));
         if is_emptied {
             self.promote_emptied_voter(now, process, out);
         }
@@ -131,7 +128,7 @@ impl Raft {
         };
         if record.reassignment.is_some()
             || !self.has_caught_up(now, voter.key)
-            || self.is_release_too_old_to_vote(voter.key)
+            || self.is_unable_to_read_log(voter.key)
             || !self.may_replace_voter_directory(now, id)
         {
             return;

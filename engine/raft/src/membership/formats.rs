@@ -1,5 +1,5 @@
-//! The gate for log versions: a leader writes nothing that an older release would misread until
-//! every voter has locked such releases out of its directory.
+//! The gate for log versions: a leader writes nothing that Kafka or an earlier release would
+//! misread until every voter can read it, and has locked such releases out of its directory.
 //!
 //! 1. Every voter reports in its Fetches that it can read the new version. Until then nothing
 //!    changes.
@@ -114,11 +114,15 @@ impl Raft {
         old.map(|one| one.key.id).collect()
     }
 
-    /// Returns whether this replica leads, and every other voter has reported
-    /// [`SenderMetadata::supports_retry_offset_lookup`] in its latest Fetch.
+    /// Returns whether this replica leads, and the latest Fetch of every other voter has come from
+    /// a Quorate node instead of a Kafka node.
     #[must_use]
-    pub fn all_voters_support_retry_lookup(&self) -> bool {
-        self.have_all_voters_reported(|stamp| stamp.supports_retry_offset_lookup)
+    pub fn are_all_voters_quorate_nodes(&self) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let mut voters = leader.voters.values();
+        voters.all(|voter| voter.sender_metadata.is_some())
     }
 
     /// Returns whether this replica leads, and every other voter has reported that it can read log
@@ -134,14 +138,6 @@ impl Raft {
             fetched.or(voted.copied()) >= Some(version)
         };
         self.log_versions.readable_version >= version && leader.voters.iter().all(can_read)
-    }
-
-    fn have_all_voters_reported(&self, has: impl Fn(SenderMetadata) -> bool) -> bool {
-        let State::Leader(leader) = &self.state else {
-            return false;
-        };
-        let mut voters = leader.voters.values();
-        voters.all(|voter| voter.sender_metadata.is_some_and(&has))
     }
 
     /// Returns whether the quorum may have moved its users and ACL rules into the log, even if the
@@ -194,9 +190,7 @@ impl Raft {
                 .filter(|(id, voter)| !agrees(voter) && !left_out.contains(id));
             lacking.map(|(id, _)| *id).collect()
         };
-        let unable = voters_without(&|stamp| {
-            !stamp.is_older_release && stamp.readable_log_version >= number
-        });
+        let unable = voters_without(&|stamp| stamp.readable_log_version >= number);
         if !unable.is_empty() {
             return Err(unable);
         }
@@ -272,7 +266,7 @@ impl Raft {
         self.log_versions.version_to_persist(own)
     }
 
-    /// Returns a mismatch if the peer's release is too old to read this log.
+    /// Returns the reason to reject a peer that cannot read this log. A Kafka node has no `stamp`.
     pub(crate) fn check_peer_can_read_log(
         &self,
         stamp: Option<SenderMetadata>,
@@ -280,7 +274,7 @@ impl Raft {
         let needed = log_version_number(self.log_version_in_use());
         let readable = stamp.map_or(KAFKA_LOG_VERSION_MAX, |stamp| stamp.readable_log_version);
         (self.log_identity.is_enabled() && readable < needed)
-            .then_some(PeerRejectionReason::Release { needed })
+            .then_some(PeerRejectionReason::UnreadableLog { needed })
     }
 }
 

@@ -5,8 +5,8 @@
 //! needs even more flushes of that disk.
 //!
 //! So a waiting follower sends a *keep-alive*: an ordinary Fetch at its flushed offset, which asks
-//! for 0 bytes. Every KIP-595 leader counts it as contact. Kafka and older releases still return a
-//! batch, which the follower ignores. A keep-alive also reveals a dead leader.
+//! for 0 bytes. Every KIP-595 leader counts it as contact. Kafka still returns a batch, which the
+//! follower ignores. A keep-alive also reveals a dead leader.
 //!
 //! The keep-alives end after [`Raft::disk_patience_ms`], so that a leader which needs a dead disk
 //! resigns.

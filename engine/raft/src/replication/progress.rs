@@ -69,18 +69,15 @@ pub(crate) struct Progress {
     /// The last time at which bytes of a large response reached the replica.
     pub(crate) last_delivery_at: Option<Instant>,
     pub(crate) flush_timer: FlushTimer,
-    /// Whether the replica has fetched as a Quorate observer. If it has no `endpoint`, its release
-    /// does not support voter changes.
-    pub(crate) is_quorate_observer: bool,
-    /// The replica's advertised address, if it supports voter changes.
+    /// The replica's advertised address, once it is known.
     pub(crate) endpoint: Option<Endpoint>,
     /// The id of the fetching process's current run, or 0 if unknown.
     pub(crate) process_start_id: u64,
     /// The id of the process run that fetched before the current one (`process_start_id`). If it
     /// reappears, two copies of the data directory are running.
     pub(crate) previous_process_start_id: u64,
-    /// Whether the replica has reported that it can catch up from a snapshot.
-    pub(crate) supports_snapshots: bool,
+    /// Whether the replica has introduced itself, which Kafka nodes never do.
+    pub(crate) is_quorate_node: bool,
     /// The sender metadata from the replica's last valid Fetch.
     pub(crate) sender_metadata: Option<SenderMetadata>,
 }
@@ -107,11 +104,10 @@ impl Progress {
             send_rate: TransferRateMeter::default(),
             last_delivery_at: None,
             flush_timer: FlushTimer::default(),
-            is_quorate_observer: false,
             endpoint: None,
             process_start_id: 0,
             previous_process_start_id: 0,
-            supports_snapshots: false,
+            is_quorate_node: false,
             sender_metadata: None,
         }
     }
@@ -197,7 +193,6 @@ impl Progress {
         self.connection = request.connection;
         self.disk_problems = request.trouble;
         self.cleanup_report = request.cleanup.map(|report| (now, report));
-        self.is_quorate_observer |= request.wants_lag;
         self.is_disconnected = false;
         if !goes_on {
             let opened = request.session.filter(|_| may_open);

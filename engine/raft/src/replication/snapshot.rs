@@ -9,7 +9,7 @@
 //!
 //! A replica with a damaged snapshot downloads another one and keeps its log. It requests
 //! [`ANY_EPOCH`], which means the newest snapshot that ends at or after the given offset. A node
-//! that has none creates one. Kafka nodes and release 0.2.0 respond with `SNAPSHOT_NOT_FOUND`.
+//! that has none creates one. Kafka nodes respond with `SNAPSHOT_NOT_FOUND`.
 
 use crate::membership::VoterChangeError;
 use crate::membership::voters::VotersRecord;
@@ -190,7 +190,7 @@ impl Raft {
         Ok(offset)
     }
 
-    /// Returns the replicas that have not reported support for snapshots.
+    /// Returns the replicas that may be Kafka nodes, which cannot load Quorate's snapshots.
     fn replicas_without_snapshot_support(&self, now: Instant) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
@@ -199,7 +199,7 @@ impl Raft {
         // A removed voter that never fetched from this leader is gone.
         let observers = leader.observers.iter_active(now);
         let replicas = voters.chain(observers.filter(|one| one.last_fetch.is_some()));
-        let unable = replicas.filter(|replica| !replica.supports_snapshots);
+        let unable = replicas.filter(|replica| !replica.is_quorate_node);
         unable.map(|replica| replica.key.id).collect()
     }
 
@@ -454,7 +454,7 @@ impl Raft {
             ErrorCode::SNAPSHOT_NOT_FOUND => {
                 // The leader has probably replaced the snapshot with a newer one.
                 self.abort_snapshot_download();
-                // An older release names its snapshot only in the response to a Fetch.
+                // A Kafka leader names its snapshot only in the response to a Fetch.
                 if loading.id.epoch == ANY_EPOCH {
                     self.look_for_snapshot();
                 }

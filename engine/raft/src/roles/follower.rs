@@ -42,8 +42,8 @@ pub(crate) struct Follower {
     pub(crate) is_log_confirmed: bool,
     /// Whether a Fetch to the leader's current address, not to a bootstrap server, has succeeded.
     pub(crate) has_reached_leader_address: bool,
-    /// Whether the leader says that it lets an emptied voter regain its vote.
-    pub(crate) leader_promotes_emptied_voters: bool,
+    /// Whether the leader has responded as a Quorate node, and so is not a Kafka node.
+    pub(crate) has_quorate_leader: bool,
     /// Whether the leader has resigned. If so, pre-votes are granted, and its responses no longer
     /// restart the fetch timer.
     pub(crate) leader_resigned: bool,
@@ -80,7 +80,7 @@ impl Follower {
             has_fetched: false,
             is_log_confirmed: false,
             has_reached_leader_address: false,
-            leader_promotes_emptied_voters: false,
+            has_quorate_leader: false,
             leader_resigned: false,
             has_postponed_election: false,
             early_pre_vote: EarlyPreVote::default(),
@@ -258,8 +258,7 @@ impl Raft {
             // A session stays on its connection if the leader announces another address.
             follower.has_reached_leader_address |=
                 is_from_leader_address && follower.pipeline_session.is_none();
-            follower.leader_promotes_emptied_voters =
-                stamp.is_some_and(|stamp| stamp.promotes_emptied_voters);
+            follower.has_quorate_leader = stamp.is_some_and(|stamp| stamp.is_leader);
             self.first_fetched_at.get_or_insert(now);
             follower.leader_log_start = response.log_start_offset;
             follower.leader_cleanup_progress = response.cleanup;

@@ -195,8 +195,6 @@ fn probe_names_the_listed_address_of_its_receiver_only_while_there_is_a_leader()
         voters: Vec::new(),
         endpoint: endpoint(12),
         client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
     };
     caller.raft.identify(caller.now, process, &[]);
     caller.elapse(100);

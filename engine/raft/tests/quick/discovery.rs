@@ -18,8 +18,6 @@ fn process(id: NodeId, start: u64, place: NodeId) -> Introduction {
         voters: vec![1, 2, 3],
         endpoint: endpoint(place),
         client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
     }
 }
 

@@ -11,8 +11,6 @@ fn process(replica: ReplicaKey) -> Introduction {
         voters: vec![1, 2, 3],
         endpoint: endpoint(replica.id),
         client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
     }
 }
 
@@ -128,6 +126,26 @@ fn vote_of_a_voter_with_an_empty_log_counts_only_in_a_unanimous_election() {
     let empty = newcomer().raft.sender_metadata();
     assert!(!is_elected_again(&mut leader, &[2], empty));
     assert!(is_elected_again(&mut leader, &[2, 3], empty));
+}
+
+#[test]
+fn rejected_node_of_an_unsupported_release_still_prevents_a_second_bootstrap() {
+    let mut node = newcomer();
+    let stamp = Some(SenderMetadata {
+        is_unsupported_release: true,
+        history_id: HistoryId {
+            restore_origin_id: 0,
+            id: 5,
+        },
+        ..SenderMetadata::default()
+    });
+    let vote = Request::Vote(vote_request(2, 9, at(99, 8)));
+    node.act(|raft, now, out| raft.on_peer_request(now, RequestToken(1), None, stamp, &vote, out));
+    assert_eq!(
+        node.raft.rejected_peers()[0].mismatch,
+        PeerRejectionReason::UnsupportedRelease
+    );
+    assert!(node.raft.awaits_existing_quorum());
 }
 
 #[test]

@@ -41,8 +41,6 @@ fn process(replica: ReplicaKey, start: u64) -> Introduction {
         voters: Vec::new(),
         endpoint: endpoint(replica.id),
         client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
     }
 }
 
@@ -164,6 +162,45 @@ fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
     }
 }
 
+fn unsupported_stamp(id: u64) -> Option<SenderMetadata> {
+    Some(SenderMetadata {
+        is_unsupported_release: true,
+        ..stamp(id)
+    })
+}
+
+#[test]
+fn requests_of_an_unsupported_release_change_nothing_until_it_is_upgraded() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let epoch = leader.raft.epoch();
+    let refused = ErrorCode::INCONSISTENT_VOTER_SET;
+    assert_eq!(fetch(&mut leader, 2, unsupported_stamp(5)), refused);
+    assert_eq!(leader.raft.acknowledged_by(2), None);
+    let vote = Request::Vote(vote_request(2, 9, at(99, 8)));
+    let response = send(&mut leader, unsupported_stamp(5), &vote);
+    assert_eq!((response.error(), leader.raft.epoch()), (refused, epoch));
+    assert_eq!(
+        leader.raft.rejected_peers()[0].mismatch,
+        PeerRejectionReason::UnsupportedRelease
+    );
+
+    assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
+    assert_eq!(leader.raft.rejected_peers(), []);
+}
+
+#[test]
+fn follower_takes_no_records_from_a_leader_of_an_unsupported_release() {
+    let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+    let response = fetch_response(2, 1, Some(5));
+    let batches = [batch(3, 5, 1)];
+    respond(&mut follower, unsupported_stamp(5), response, &batches);
+    assert_eq!(follower.raft.log_end_offset(), Offset(3));
+    assert_eq!(
+        follower.raft.rejected_peers()[0].mismatch,
+        PeerRejectionReason::UnsupportedRelease
+    );
+}
+
 #[test]
 fn leader_without_a_history_id_cannot_truncate_committed_records_after_a_restart() {
     for (committed, truncations) in [(3, 0), (1, 1)] {
@@ -249,11 +286,9 @@ fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
 #[test]
 fn leader_of_a_legacy_log_generates_a_history_id_only_if_all_voters_lack_an_id() {
     let none = Some(stamp(0));
-    let older = Some(SenderMetadata::for_older_release(1));
     for (stamps, id) in [
         ([none, none], DRAWN),
         ([none, None], DRAWN),
-        ([none, older], 0),
         ([none, Some(stamp(5))], 5),
     ] {
         let mut leader = knowing(Replica::leader(), 0, 0);
@@ -287,18 +322,16 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
         stored_log_version: 1,
         ..stamp(5)
     });
-    for readable in [0, 1] {
-        fetch(&mut leader, 2, Some(stamp(5)));
-        fetch(
-            &mut leader,
-            3,
-            Some(SenderMetadata::for_older_release(readable)),
-        );
-        assert_eq!(
-            (upgrade(&mut leader), wanted(&leader)),
-            (waits_for(&[3]), 0)
-        );
-    }
+    let reads_only_version_0 = Some(SenderMetadata {
+        readable_log_version: 0,
+        ..stamp(5)
+    });
+    fetch(&mut leader, 2, Some(stamp(5)));
+    fetch(&mut leader, 3, reads_only_version_0);
+    assert_eq!(
+        (upgrade(&mut leader), wanted(&leader)),
+        (waits_for(&[3]), 0)
+    );
     fetch(&mut leader, 3, Some(stamp(5)));
     assert_eq!(
         (upgrade(&mut leader), wanted(&leader)),
@@ -309,11 +342,10 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
     assert_eq!(upgrade(&mut leader), waits_for(&[3]));
     fetch(&mut leader, 3, stored);
     assert_eq!(upgrade(&mut leader), Ok(Offset(5)));
-    let first_release = Some(SenderMetadata::for_older_release(0));
-    assert_ne!(fetch(&mut leader, 4, first_release), ErrorCode::NONE);
+    assert_ne!(fetch(&mut leader, 4, reads_only_version_0), ErrorCode::NONE);
     assert_eq!(
         leader.raft.rejected_peers()[0].mismatch,
-        PeerRejectionReason::Release { needed: 1 }
+        PeerRejectionReason::UnreadableLog { needed: 1 }
     );
 }
 
@@ -339,13 +371,15 @@ fn parked_fetch_of_an_old_release_observer_is_answered_before_a_log_version_upgr
     );
     store(&mut leader);
     let token = RequestToken(7_000);
-    let first_release = Some(SenderMetadata::for_older_release(0));
+    let too_old = Some(SenderMetadata {
+        readable_log_version: 0,
+        ..stamp(5)
+    });
     let waiting = Request::Fetch(FetchRequest {
         high_watermark: None,
         ..fetch_request(4, 2, at(4, 2))
     });
-    leader
-        .act(|raft, now, out| raft.on_peer_request(now, token, None, first_release, &waiting, out));
+    leader.act(|raft, now, out| raft.on_peer_request(now, token, None, too_old, &waiting, out));
     assert_eq!(leader.answer(token), None);
     leader.act(|raft, now, out| assert!(raft.upgrade_voters(now, out).is_ok()));
     let Some(Response::Fetch(response)) = leader.answer(token) else {

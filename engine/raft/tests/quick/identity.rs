@@ -19,8 +19,6 @@ fn process(id: NodeId, directory: u8, start: u64) -> Introduction {
         voters: vec![1, 2, 3],
         endpoint: endpoint(id * 10 + NodeId::from(directory)),
         client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
     }
 }
 

@@ -82,10 +82,8 @@ fn explicit_fetch_timeout_disables_fast_failure_detection() {
 }
 
 #[test]
-fn fast_failure_detection_is_off_if_the_leader_runs_an_older_lease_based_release() {
-    for stamp in [None, Some(SenderMetadata::for_older_release(1))] {
-        assert_stands_after(&mut follower(true, stamp), 2_000);
-    }
+fn fast_failure_detection_is_off_if_the_leader_is_a_kafka_node() {
+    assert_stands_after(&mut follower(true, None), 2_000);
 }
 
 #[test]

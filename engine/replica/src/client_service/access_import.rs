@@ -61,8 +61,7 @@ fn check_followers_support_import(cx: &Context) -> Result<(), Refusal> {
     {
         [] => Ok(()),
         ids => Err(import_refusal(format!(
-            "these nodes run Kafka, or a release before 0.4.0: {}. Upgrade them, or remove them \
-             permanently",
+            "these nodes run Kafka: {}. Replace them with Quorate, or remove them permanently",
             format_node_ids(ids)
         ))),
     }
@@ -118,8 +117,7 @@ impl AccessImport {
             Err(_) if !is_late => Ok(None),
             Err(VoterChangeError::Unsupported(ids)) => Err(import_refusal(format!(
                 "these voters have not confirmed that they read log version \
-                 {LOG_VERSION_ACCESS_CONTROL}: {}. Start them with release 0.4.0 or later, and \
-                 try again",
+                 {LOG_VERSION_ACCESS_CONTROL}: {}. Check that they are running, and try again",
                 format_node_ids(&ids)
             ))),
             Err(_) => Err(timeout_refusal(

@@ -473,12 +473,12 @@ fn submit_reconfiguration(
                 }
                 None => return Err(VoterChangeError::InvalidVoters),
             };
-            let is_old = |key: &&ReplicaKey| {
+            let lacks_address = |key: &&ReplicaKey| {
                 raft.obstacle(now.instant, **key) == Some(Obstacle::Unsupported)
             };
-            let old: Vec<NodeId> = keys.iter().filter(is_old).map(|key| key.id).collect();
-            if !old.is_empty() && raft.has_voters_in_log() {
-                return Err(VoterChangeError::Unsupported(old));
+            let ids = Vec::from_iter(keys.iter().filter(lacks_address).map(|key| key.id));
+            if !ids.is_empty() && raft.has_voters_in_log() {
+                return Err(VoterChangeError::Unsupported(ids));
             }
             replica.reassign_voters(now, &keys)
         }
@@ -642,42 +642,41 @@ fn unsupported_change_refusal(
         _ if is_upgrade => (
             ErrorCode::INVALID_UPDATE_VERSION,
             format!(
-                "these voters have not confirmed that they support kraft.version 1: {named}. Start \
-                 them with release 0.3.0 or later, and try again"
+                "these voters have not confirmed that they support kraft.version 1: {named}. Check \
+                 that they are running, and try again"
             ),
         ),
         ChangeKind::Reassign { .. } => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             format!(
-                "nodes {named} cannot be voters: their release does not support kraft.version 1, \
-                 or the leader does not know their address. Upgrade them, and add Kafka's nodes \
-                 with kafka-metadata-quorum.sh add-controller"
+                "nodes {named} cannot be voters, because the leader does not know their address. \
+                 Add Kafka's nodes with kafka-metadata-quorum.sh add-controller"
             ),
         ),
         ChangeKind::Policy { changes, .. } if switches_expiry_on(replica, changes) => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
-                "these nodes have not confirmed that they support expiry: {named}. Start them with \
-                 release 0.8.0 or later, and try again"
+                "these nodes have not confirmed that they support expiry: {named}. Check that they \
+                 are running Quorate and not Kafka, and try again"
             ),
         ),
         ChangeKind::Policy { changes, .. } if changes_condition_settings(replica, changes) => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
-                "these nodes have not confirmed that they support conditions: {named}. Start them \
-                 with release 0.3.0 or later, and try again"
+                "these nodes have not confirmed that they support conditions: {named}. Check that \
+                 they are running Quorate and not Kafka, and try again"
             ),
         ),
         ChangeKind::Policy { .. } => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
-                "nodes {named} have not confirmed that they can load a snapshot. Start them with \
-                 this release. A node of Kafka cannot take part in a quorum that removes records"
+                "nodes {named} have not confirmed that they can load a snapshot. Check that they \
+                 are running. A node of Kafka cannot take part in a quorum that removes records"
             ),
         ),
         _ => (
             ErrorCode::UNSUPPORTED_VERSION,
-            format!("node {named} has a release without kraft.version 1. Upgrade it first"),
+            format!("node {named} cannot read the log version of this quorum. Upgrade it first"),
         ),
     };
     let mut refusal = Refusal::new(code, message);

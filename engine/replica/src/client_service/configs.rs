@@ -189,10 +189,10 @@ pub(super) fn append_config_changes(
     }
     let (policy, settings) = settings_after_changes(replica, configs).expect("they were accepted");
     if switches_expiry_on(replica, configs) {
-        // An older observer would stop receiving records.
-        let older = (replica.raft()).followers_below_log_version(now.instant, LOG_VERSION_EXPIRY);
-        if !older.is_empty() {
-            return Err(VoterChangeError::Unsupported(older));
+        // An observer that runs Kafka would stop receiving records.
+        let unable = (replica.raft()).followers_below_log_version(now.instant, LOG_VERSION_EXPIRY);
+        if !unable.is_empty() {
+            return Err(VoterChangeError::Unsupported(unable));
         }
     }
     if changes_condition_settings(replica, configs) {

@@ -1,4 +1,4 @@
-//! Maps error codes to ones that older clients understand.
+//! Maps error codes to ones that older versions of Kafka's clients understand.
 //!
 //! Clients treat an unknown code as an internal error. Like Kafka, we tell them to look for the
 //! leader instead. kafka-python needs a mapping of its own, see [`adapt_for_kafka_python`].

@@ -84,7 +84,8 @@ impl PendingAppend {
             Produced::Older { .. } => response.error_code = ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
         }
         response.log_start_offset = raft.log_start_offset();
-        if has_floor && raft.all_voters_support_retry_lookup() {
+        // A Kafka node that became the leader could not find the offset of an old retry.
+        if has_floor && raft.are_all_voters_quorate_nodes() {
             response.log_append_time_ms = EXTENDED_DEDUP_WINDOW_MARKER;
         }
     }

@@ -63,8 +63,6 @@ fn endpoint() -> Endpoint {
 fn introduction(id: NodeId) -> Introduction {
     Introduction {
         client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
         replica: ReplicaKey {
             id,
             directory_id: DirectoryId([id as u8; 16]),

@@ -85,7 +85,13 @@ pub fn rejected_peer_problem(rejected: &RejectedPeer) -> Problem {
              --voters"
                 .to_owned()
         }
-        PeerRejectionReason::Release { needed } => format!(
+        PeerRejectionReason::UnsupportedRelease => {
+            "it runs a release before 0.8.0, with which this node cannot work. Either roll all \
+             nodes to 0.8.0 first, including this one, or stop all nodes and upgrade them \
+             together (see docs/upgrade.md)"
+                .to_owned()
+        }
+        PeerRejectionReason::UnreadableLog { needed } => format!(
             "its release cannot read log version {needed}, which this quorum uses, so it gets no \
              records. Upgrade that node"
         ),

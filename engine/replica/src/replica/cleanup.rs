@@ -15,8 +15,8 @@
 //! as any voter could serve the value that it deletes.
 //!
 //! Followers report their wall clock and compaction progress in each Fetch, and the leader's
-//! response says what it has removed. A leader running Kafka or an older release reports only its
-//! log start offset, so its followers keep all tombstones.
+//! response says what it has removed. A Kafka leader reports only its log start offset, so its
+//! followers keep all tombstones.
 //!
 //! Records that all voters have hidden stay hidden under any later policy, because their tombstones
 //! may be gone. A node that was offline compacts that far before it serves those offsets.
@@ -249,8 +249,7 @@ impl Replica {
             cleaner.last_retention_scan_at = None;
         }
         let gap_ms = now.instant.ms_since(cleaner.last_tick_at);
-        // Decide at once in a new epoch, or followers would assume that the leader runs an older
-        // release.
+        // Decide at once in a new epoch, or followers would assume that the leader is a Kafka node.
         let is_silent = self.raft.role() == Role::Leader
             && (policy.cleanup != Cleanup::Keep
                 || cleaner.known_quorum_compacted_end() > Offset(0))

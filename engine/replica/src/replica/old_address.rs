@@ -149,8 +149,6 @@ mod tests {
                 voters: Vec::new(),
                 endpoint: address(1),
                 client_endpoint: None,
-                kraft_version: 1,
-                loads_snapshots: true,
             };
             start(11, &[1, 2, 3], &[], |node| {
                 let original = node.find_original([(address(1), process)]);

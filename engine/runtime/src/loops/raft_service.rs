@@ -96,7 +96,7 @@ impl RaftService {
     #[inline]
     pub(crate) fn route(&mut self, origin: &Origin, request: &mut ApiRequest) -> Routed {
         let stamp = match &*request {
-            ApiRequest::ApiVersions(request) => raft_wire::infer_compatibility_stamp(request),
+            ApiRequest::ApiVersions(request) => raft_wire::stampless_caller_metadata(request),
             other => raft_wire::request_compatibility_stamp(other),
         };
         if stamp.is_some() {
@@ -140,10 +140,10 @@ impl RaftService {
         request: ApiRequest,
     ) -> Routed {
         match &request {
-            // Repair Fetches bypass the core, so the history check must happen here.
+            // Repair Fetches bypass the core, so its checks must be repeated here.
             ApiRequest::Fetch(_)
                 if (self.local_history_stamp.zip(stamp))
-                    .is_some_and(|(own, its)| histories_may_differ(&own, &its)) =>
+                    .is_some_and(|(own, its)| must_refuse_repair(&own, &its)) =>
             {
                 let mut refusal = ApiResponse::Fetch(FetchResponse {
                     error_code: ErrorCode::INCONSISTENT_VOTER_SET,
@@ -242,10 +242,7 @@ impl RaftService {
                 sender.round_trip.on_response(now, !records.is_empty());
             }
             // A repair sends a stamp, and no introduction.
-            let is_quorate = sender.process_identity.is_some()
-                || sender
-                    .history_stamp
-                    .is_some_and(|stamp| !stamp.is_older_release);
+            let is_quorate = sender.process_identity.is_some() || sender.history_stamp.is_some();
             held_us =
                 is_quorate.then(|| i32::try_from(now.us_since(origin.received)).unwrap_or(-1));
         }
@@ -277,9 +274,9 @@ impl RaftService {
     }
 }
 
-/// Returns whether a node requesting a repair may have a different log history, which includes
-/// having no history id.
-fn histories_may_differ(own: &SenderMetadata, asking: &SenderMetadata) -> bool {
-    let is_unnamed = !asking.is_older_release && !asking.history_id.is_known();
-    own.proves_different_quorum(asking) || is_unnamed && own.history_id.is_known()
+/// Returns whether a node that requests a repair runs an unsupported release or may have a
+/// different log history, which includes having no history id.
+fn must_refuse_repair(own: &SenderMetadata, asking: &SenderMetadata) -> bool {
+    let lacks_history_id = own.history_id.is_known() && !asking.history_id.is_known();
+    asking.is_unsupported_release || own.proves_different_quorum(asking) || lacks_history_id
 }

@@ -1,4 +1,4 @@
-//! Warns about world-readable record files, which older releases created.
+//! Warns about world-readable record files, which Kafka or an old release of Quorate has created.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -247,7 +247,7 @@ impl States {
         end: Offset,
         producers: &DerivedState,
     ) -> Result<(), Violation> {
-        let mut producers = producers.clone();
+        let mut producers = producers.producers.clone();
         let before = self.idempotent_batches.iter().filter(|(at, _)| *at <= end);
         let latest: BTreeMap<i64, (Offset, ProducerBatch)> = before
             .map(|(at, numbers)| (numbers.producer_id, (*at, *numbers)))

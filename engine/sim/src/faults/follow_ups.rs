@@ -28,9 +28,6 @@ impl World {
                 self.schedule_fault_follow_up(S, follow_up)
             }
             _ if self.phase != Phase::Faults => {}
-            FaultFollowUp::NewRelease(node) if !self.may_upgrade(node) => {
-                self.schedule_fault_follow_up(S, follow_up)
-            }
             FaultFollowUp::NewRelease(node) => self.install_new_release(node),
             FaultFollowUp::QuietPeriod if self.is_in_long_partition() => {
                 self.schedule_fault_follow_up(S, follow_up)

@@ -1,8 +1,8 @@
-//! Temporarily downgrades a node to an older release.
+//! Tests the gate for log versions by running a node with an older release for some seconds.
 //!
-//! An older release is modelled as the current code without history ids and without the log version
-//! gate. It refuses a directory whose log version it cannot read. The oldest release supports only
-//! a static voter set.
+//! The older release is the current code, limited to the log version that the quorum began with. So
+//! it stands for any release that is supported but cannot read the newest version. It refuses a
+//! directory that has a higher version.
 
 use crate::checkers::Violation;
 use crate::clients::change::OperatorChange;
@@ -13,7 +13,7 @@ use crate::world::queue::{MS, S};
 use crate::world::setup::{log_dir, node_index_to_id};
 use crate::world::{FaultFollowUp, World};
 use quorate_format::LoggedVoters;
-use quorate_storage::{Disk, read_history, read_log_version};
+use quorate_storage::read_log_version;
 
 /// The log version that supports only a static voter set.
 pub(crate) const LOG_VERSION_STATIC_VOTERS: u8 = 0;
@@ -24,11 +24,11 @@ impl World {
     /// Restarts a node with the oldest release that could have written its log, and may request a
     /// format upgrade right afterwards. Returns false if the fault must be postponed.
     pub(crate) fn downgrade_node(&mut self, node: usize, rng: &mut Rng) -> bool {
-        // No older release has state machines.
+        // A state machine needs a higher log version from the start.
         if self.application.is_some() {
             return true;
         }
-        // An older release has no protection against wiped disks.
+        // An empty directory has no log version, so the release would start, but get no records.
         let is_usual = |other: &Node| {
             other.emulated_log_version.is_none() && other.disk_loss_state == DiskLossState::Nothing
         };
@@ -70,26 +70,6 @@ impl World {
         self.stats.older_releases += 1;
     }
 
-    /// Returns whether `node` can safely return to the current release.
-    ///
-    /// The current release treats the first batch written by an older release as committed, and
-    /// then mistakes a voter with an empty log for a wiped one. Unless the node has a stored
-    /// history, the operator therefore waits until all voters have seen a commit (docs/upgrade.md).
-    pub(crate) fn may_upgrade(&self, node: usize) -> bool {
-        let has_commit = |place: usize| {
-            let running = self.nodes[place].running_state.as_ref();
-            running
-                .is_some_and(|running| running.member.replica.raft().known_committed_offset().0 > 0)
-        };
-        let stored = read_history(&self.nodes[node].disk.durable_only(), &log_dir());
-        stored.is_ok_and(|stored| stored != Default::default())
-            || self
-                .leader_voter_ids()
-                .into_iter()
-                .map(node_id_to_index)
-                .all(has_commit)
-    }
-
     /// Restarts a downgraded node with the current release.
     pub(crate) fn install_new_release(&mut self, node: usize) {
         if self.nodes[node].emulated_log_version.take().is_some() {
@@ -97,34 +77,6 @@ impl World {
                 .record_event(self.now, node, "gets this release", 0, 0);
             self.crash(node);
             self.schedule_node_start(node, 20 * MS, 100 * MS);
-        }
-    }
-
-    /// Deletes `quorate-history` on each observer whose history id differs from the leader's
-    /// (docs/repair.md, "Two histories").
-    ///
-    /// The ids can differ if all voters ran an older release for as long as the first id was in
-    /// use, and then generated a new one.
-    pub(crate) fn reset_observer_history_ids(&mut self) {
-        let Some(leader) = self.leader_raft().filter(|_| self.stats.older_releases > 0) else {
-            return;
-        };
-        let id = leader.history_id().id;
-        let voters = self.leader_voter_ids();
-        for node in 0..self.scenario.nodes() {
-            let running = self.nodes[node].running_state.as_ref();
-            let own = running.map_or(0, |running| running.member.replica.raft().history_id().id);
-            if id == 0 || own == 0 || own == id || voters.contains(&node_index_to_id(node)) {
-                continue;
-            }
-            self.trace
-                .record_event(self.now, node, "loses its history", 0, 0);
-            self.crash(node);
-            let disk = &self.nodes[node].disk;
-            disk.revive();
-            let removed = disk.remove(&log_dir().join("quorate-history"));
-            let _ = removed.and_then(|()| disk.sync_dir(&log_dir()));
-            self.schedule_node_start(node, MS, 20 * MS);
         }
     }
 

@@ -321,7 +321,8 @@ pub(crate) enum Input {
     SnapshotDone(Box<SnapshotDone>),
     Repaired(Box<(SegmentRepair, Result<Repaired, StorageError>)>),
     Produce(Produced),
-    /// A batch that the leader stores without looking at its headers, as release 0.7.0 would.
+    /// A batch that the leader stores without looking at its headers, like those in a log of
+    /// release 0.7.0.
     UncheckedBatch(Produced),
     /// A worker's request, with its request number and API version.
     Worker(Box<(u64, i16, ApiRequest)>),
@@ -530,43 +531,34 @@ impl Node {
             }
             Err(error) => return Err(self.classify_start_error(&error)),
         };
-        let mut process = node_config.process_identity(new_process_start_id(disk_id, seed));
-        let is_current = self.emulated_log_version.is_none() && scenario.is_full_run();
-        let checksums = is_current
+        let process = node_config.process_identity(new_process_start_id(disk_id, seed));
+        let checksums = scenario
+            .is_full_run()
             .then(|| quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs));
         let mut state = StoredState {
             epoch_checksums: checksums,
-            promotes_emptied_voters: is_current,
             log_start_epoch: Some(start_epoch),
             voters: records,
-            emulated_log_version: self.emulated_log_version,
             ..StoredState::plain(known, log_state)
         };
-        match self.emulated_log_version {
-            None => {
-                state.log_identity = Some((history, log_version, seed));
-                state.bootstrap_policy = scenario.bootstrap_policy();
-                state.quorum_name_hash = self.node_config.quorum_name_hash;
-                state.has_fast_failure_detection = scenario.has_fast_failure_detection();
-                let first = quorate_storage::read_first_batch_header(&self.disk, &index);
-                state.first_batch_fingerprint = first.map(|first| (first.epoch, first.crc));
-            }
-            Some(version) => {
-                // One start id in 65,536 matches a disk id by chance, a limit that docs/repair.md
-                // describes.
-                process = node_config.process_identity(seed | 1 << 63);
-                (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
-            }
-        }
+        state.log_identity = Some((history, log_version, seed));
+        state.bootstrap_policy = scenario.bootstrap_policy();
+        state.quorum_name_hash = self.node_config.quorum_name_hash;
+        state.has_fast_failure_detection = scenario.has_fast_failure_detection();
+        let first = quorate_storage::read_first_batch_header(&self.disk, &index);
+        state.first_batch_fingerprint = first.map(|first| (first.epoch, first.crc));
         self.process_identity = Arc::new(process.clone());
         state.process_identities = (!scenario.ignores_process_ids()).then_some((process, holders));
         let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
         let mut raft = Raft::open(config, state, store, now.instant, &mut outputs);
+        if let Some(version) = self.emulated_log_version {
+            raft.limit_readable_log_version(version);
+        }
         if stands_again {
             raft.stand_again(now.instant, &mut outputs);
         }
         raft.plant_bug(scenario.mutant);
-        if is_current && self.measures_speed {
+        if scenario.is_full_run() && self.measures_speed {
             raft.start_measuring_speed(now.instant, true);
         }
         let stored = StoredLog {

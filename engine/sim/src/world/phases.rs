@@ -78,7 +78,6 @@ impl World {
     }
 
     pub(crate) fn check_recovery_progress(&mut self) -> Result<(), Violation> {
-        self.reset_observer_history_ids();
         self.check_dead_keys_expire()?;
         match self.phase {
             Phase::Recovering { since } => {

@@ -211,8 +211,6 @@ impl NodeConfig {
     pub(crate) fn process_identity(&self, start: u64) -> Introduction {
         Introduction {
             client_endpoint: None,
-            kraft_version: 1,
-            loads_snapshots: true,
             replica: self.replica,
             start: start.max(1),
             voters: self.voters.clone(),

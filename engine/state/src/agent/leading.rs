@@ -158,10 +158,7 @@ impl LeaderState {
                     >= cx.raft().voters().majority()
             })
         } else {
-            best.or_else(|| {
-                (own.lag_ms >= APPLY_STALL_THRESHOLD_MS)
-                    .then(|| self.peer_reports.voter_without_apply_progress(now))?
-            })
+            best
         };
         if let Some(successor) = successor {
             tracing::warn!(

@@ -148,18 +148,6 @@ impl PeerReports {
             })
     }
 
-    /// Returns a live voter that does not report its applied offset. Nodes that run release 0.3
-    /// never report it.
-    pub(super) fn voter_without_apply_progress(&self, now: Instant) -> Option<NodeId> {
-        self.reports_by_node.iter().find_map(|(&(id, _), heard)| {
-            let (at, _) = heard.last_reported_state.as_ref()?;
-            (heard.is_voter
-                && heard.last_apply_progress.is_none()
-                && now.ms_since(*at) < NODE_DOWN_AFTER_MS)
-                .then_some(id)
-        })
-    }
-
     /// Describes all voters and recently active observers. `own` is the entry for this leader.
     pub(super) fn describe_peers(&mut self, cx: &Context, own: PeerState) -> Vec<PeerState> {
         self.sync_with_membership(cx);

@@ -5,8 +5,8 @@
 //! Without `OLDEST_VERSION` the range is a single version, so this happens when the last voter is
 //! upgraded.
 //!
-//! The version is part of the control record that names the state machine. Older releases already
-//! refuse a log whose version is above their own, so raising it needs no new log format.
+//! The version is part of the control record that names the state machine. An application refuses a
+//! log whose version is above its own, so raising it needs no new log format.
 
 use super::context::Context;
 use crate::order::ApplierTaskKind;

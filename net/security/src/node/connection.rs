@@ -353,8 +353,8 @@ impl Session {
                     guard.compare_checksums(now, node, &self.peer_ip.to_string(), said);
                 }
                 if let Some(node) = self.peer_node_id {
-                    let said = (request.security_files, request.security_checksum);
-                    guard.on_peer_files_checksum(now, node, said);
+                    let checksum = request.security_checksum;
+                    guard.on_peer_files_report(now, node, request.security_files, checksum);
                 }
             }
             request => {

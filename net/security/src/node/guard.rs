@@ -394,7 +394,7 @@ impl Guard {
             (checksum, response.authorizer_checksum),
         );
         if response.error_code.is_none() {
-            self.on_peer_files_checksum(now, peer.id, (response.security_files, checksum));
+            self.on_peer_files_report(now, peer.id, response.security_files, checksum);
         }
         for node in &response.brokers {
             if node.broker_id == peer.id {
@@ -434,7 +434,7 @@ impl Guard {
             .peer_and_file_status()
             .peer_config_checksums
             .get(&voter)?;
-        // Older releases send 0 for a checksum that they lack.
+        // A node without security settings or without an authorizer sends 0 for that checksum.
         Some(
             [0, self.checksum()].contains(&files)
                 && [0, self.authorizer_checksum].contains(&authorizer),

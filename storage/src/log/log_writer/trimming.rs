@@ -44,8 +44,8 @@ impl<D: Disk> LogWriter<D> {
         self.unsealed_segment
             .take_if(|segment| segment.indexes.base_offset < start.offset);
 
-        // Recovery ignores obsolete checkpoint entries. Older releases do not, and they can still
-        // open a log with static voters, so rewrite the file in that case.
+        // Recovery ignores obsolete checkpoint entries. Release 0.1 does not, and nothing keeps it
+        // from opening a log with static voters, so rewrite the file in that case.
         self.epochs.retain_offset_range(
             start.offset,
             self.appended_end.offset,

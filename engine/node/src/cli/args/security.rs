@@ -55,8 +55,8 @@ impl AclCommand {
 pub(in super::super) enum SecurityCommand {
     /// Move the users and ACLs from the nodes' files into the log
     #[command(after_help = "\
-All voters must be running release 0.4.0 or later, and must have the same user and ACL files. Older
-releases cannot open the data directories afterwards.
+All voters must be running, and must have the same user and ACL files. Kafka cannot read the log
+afterwards.
 
 Example:
   quorate security switch --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]

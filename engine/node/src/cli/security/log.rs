@@ -60,9 +60,7 @@ fn fetch_node_access_status(address: &(String, u16)) -> Result<AccessStatus, Sec
         ApiResponse::DescribeUserScramCredentials(mut response) => response.status.pop(),
         _ => None,
     };
-    status.ok_or_else(|| {
-        SecurityError::new("the node is not secured, or runs a release before 0.4.0")
-    })
+    status.ok_or_else(|| SecurityError::new("the node is not secured"))
 }
 
 /// Returns the checksum of the voters' users and ACL files. Fails unless all voters respond, agree,

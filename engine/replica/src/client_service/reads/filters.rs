@@ -1,10 +1,10 @@
 //! Serves fetches with a key prefix filter, which lists and watches use.
 //!
 //! A list or a watch is a series of Fetches, because a dedicated request would have to duplicate
-//! their permission checks, memory budget and pacing. The prefix travels in a tagged field, which
-//! older nodes ignore. The leader keeps no state between these Fetches. Instead, each response says
-//! how far the log was scanned, and each Fetch says from which offset its reader needs tombstones.
-//! The Fetch fails if a snapshot has dropped one of those.
+//! their permission checks, memory budget and pacing. The prefix travels in a tagged field. The
+//! leader keeps no state between these Fetches. Instead, each response says how far the log was
+//! scanned, and each Fetch says from which offset its reader needs tombstones. The Fetch fails if a
+//! snapshot has dropped one of those.
 //!
 //! The first round of a list gets only the values that the key index calls live, and no tombstone
 //! from before the list began. That is right only if every Fetch of the round is filtered so.

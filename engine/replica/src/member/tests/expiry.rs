@@ -303,7 +303,7 @@ fn ttl_is_refused_before_the_switch_and_a_stored_header_never_takes_effect() {
     leader.put_with(&["misspelt"], &[("quorate.ttl", "1000")]);
     assert_eq!(leader.error().0, ErrorCode::NONE);
 
-    // An older leader has stored the header unseen.
+    // A log of release 0.7.0 may have the header, which its leader has stored unchecked.
     let old = leader.harness.appended;
     let batch = batch_of(&["old"], &[(TTL_HEADER, "1000")]);
     let info = quorate_format::check_produced(&batch).unwrap();

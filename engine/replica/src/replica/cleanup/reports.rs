@@ -93,8 +93,8 @@ impl Replica {
         {
             return Vec::new();
         }
-        // A follower of an older release reports nothing, so it must learn of the removal together
-        // with the new settings.
+        // The leader does not wait for a Kafka node or a lagging minority. They must learn of the
+        // removal together with the new settings.
         self.decide_cleanup_as_leader(now, &current);
         self.cleaner.retention_paused_until = now.instant.plus_ms(RETENTION_PAUSE_MS);
         let removed_end = self.retention_removed_end();

@@ -157,10 +157,10 @@ fn damaged_snapshot_is_not_replaced_by_one_older_than_the_pending_log_start() {
 }
 
 #[test]
-fn tombstones_are_kept_while_a_voter_runs_an_older_release() {
+fn tombstones_are_kept_while_a_voter_sends_no_cleanup_reports() {
     let mut quorum = Quorum::new(COMPACT);
-    let old = quorum.follower();
-    quorum.nodes[old].is_old = true;
+    let silent = quorum.follower();
+    quorum.nodes[silent].omits_cleanup_reports = true;
     quorum.put("user", 0);
     for _ in 0..3 {
         fill(&mut quorum);
@@ -231,7 +231,7 @@ fn enabling_key_conditions_waits_for_the_old_leaders_retention_report() {
     fill(&mut quorum);
     let first = quorum.leader();
     // The responses of such a node omit its removals, as if it had crashed before the next one.
-    quorum.nodes[first].is_old = true;
+    quorum.nodes[first].omits_cleanup_reports = true;
     quorum.nodes[first].holds_trims = true;
     quorum.advance_time(65_000);
     let removed_end = earliest(&mut quorum, first);
@@ -250,7 +250,7 @@ fn enabling_key_conditions_waits_for_the_old_leaders_retention_report() {
     };
     assert_eq!(awaited(&mut quorum).len(), 1);
 
-    quorum.nodes[first].is_old = false;
+    quorum.nodes[first].omits_cleanup_reports = false;
     quorum.start(first);
     quorum.advance_time(5_000);
     assert_eq!(quorum.leader(), second);
@@ -425,11 +425,11 @@ fn restarts_do_not_stop_retention() {
 }
 
 #[test]
-fn follower_applies_the_retention_of_a_leader_running_an_older_release() {
+fn follower_applies_the_retention_of_a_leader_that_reports_only_its_log_start() {
     let mut quorum = Quorum::new(&["cleanup.policy=delete", "retention.bytes=20000"]);
     let leader = quorum.leader();
     let follower = quorum.follower();
-    quorum.nodes[leader].is_old = true;
+    quorum.nodes[leader].omits_cleanup_reports = true;
     fill(&mut quorum);
     quorum.advance_time(5_000);
     assert!(earliest(&mut quorum, leader) > 20);

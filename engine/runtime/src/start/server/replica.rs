@@ -16,7 +16,6 @@ use quorate_storage::{
     FileDisk, LogWriter, LoggedSet, RecoveryError, SnapshotInfo, read_epoch_checksums,
     read_first_batch_header, snapshot_producers,
 };
-use quorate_wire::KRAFT_VERSIONS;
 use std::mem;
 use std::sync::Arc;
 
@@ -105,7 +104,6 @@ impl Node {
             log_identity: Some((opened.log_history, opened.log_version, random_u64()?)),
             first_batch_fingerprint: first_batch.map(|header| (header.epoch, header.crc)),
             epoch_checksums: Some(checksums),
-            promotes_emptied_voters: true,
             process_identities: Some((introduction.clone(), voter_processes)),
             may_lead: !self.node_security.is_locked_out(),
             bootstrap_policy: self.bootstrap_rule(),
@@ -178,8 +176,6 @@ impl Node {
             voters,
             endpoint: self.config.raft_listener().advertised.clone(),
             client_endpoint: self.client_endpoint(),
-            kraft_version: *KRAFT_VERSIONS.end(),
-            loads_snapshots: true,
         })
     }
 }

@@ -191,7 +191,8 @@ impl Guard {
         }
     }
 
-    /// Records a peer's [`Self::reported_files`] flags. Older releases send 0, which is ignored.
+    /// Records a peer's [`Self::reported_files`] flags. A node that reports none sends 0, which is
+    /// ignored.
     pub fn on_peer_security_flags(&self, now: Instant, node: NodeId, bits: i8) {
         let Some(files) = SecurityFileSet::from_wire(bits) else {
             return;
@@ -211,22 +212,16 @@ impl Guard {
         self.update_lockout_status(&mut seen);
     }
 
-    /// Records which security files a peer has, as reported in DescribeCluster. `said` holds the
-    /// peer's [`Self::reported_files`] flags and its checksum of the files.
-    ///
-    /// Older releases send only the checksum. If that differs from this node's checksum, the peer
-    /// is assumed to have both a users file and an ACL file.
-    pub(crate) fn on_peer_files_checksum(&self, now: Instant, node: NodeId, said: (i8, i64)) {
-        let guessed = match said {
-            (0, checksum) if checksum == 0 || checksum == self.checksum() => {
-                SecurityFileSet::default()
-            }
-            (0, _) => SecurityFileSet::BOTH,
-            (bits, _) => return self.on_peer_security_flags(now, node, bits),
-        };
-        // A guess says nothing of an authorizer.
+    /// Records which security files a peer has, from the [`Self::reported_files`] flags and the
+    /// checksum of the files in its DescribeCluster message. A node without any security settings
+    /// sends 0 for both.
+    pub(crate) fn on_peer_files_report(&self, now: Instant, node: NodeId, bits: i8, checksum: i64) {
+        if (bits, checksum) != (0, 0) {
+            return self.on_peer_security_flags(now, node, bits);
+        }
         let mut seen = self.peer_and_file_status();
-        seen.lockout_tracker.record_peer_files(now, node, guessed);
+        seen.lockout_tracker
+            .record_peer_files(now, node, SecurityFileSet::default());
         self.update_lockout_status(&mut seen);
     }
 

@@ -64,7 +64,7 @@ impl SecurityFileSet {
         }
     }
 
-    /// Encodes the set as bit flags. Bit 0 is always set, because older releases send 0.
+    /// Encodes the set as bit flags. Bit 0 is always set, because 0 means that nothing is reported.
     pub fn to_wire(self) -> i8 {
         1 | i8::from(self.has_users_file) << 1 | i8::from(self.has_acl_file) << 2
     }

@@ -32,8 +32,8 @@ pub struct Node {
     election: ElectionState,
     running: Option<(Replica, LogWriter<SimDisk>)>,
     pub clock_ahead_ms: i64,
-    /// Whether the node omits cleanup reports from its messages, like an older release.
-    pub is_old: bool,
+    /// Whether the node omits cleanup reports from its messages, like a Kafka node.
+    pub omits_cleanup_reports: bool,
     /// Whether the node fetches only one batch per time step.
     pub is_slow: bool,
     /// Whether the node's snapshot creation is suspended.
@@ -377,7 +377,9 @@ impl Quorum {
             {
                 report.compacted_end = fetch.fetch_offset;
             }
-            fetch.cleanup.take_if(|_| self.nodes[from].is_old);
+            fetch
+                .cleanup
+                .take_if(|_| self.nodes[from].omits_cleanup_reports);
             if self.nodes[from].is_slow {
                 fetch.max_bytes = 1;
             }
@@ -401,7 +403,9 @@ impl Quorum {
         };
         let records = Bytes::from(parts.concat());
         match &mut response {
-            Response::Fetch(fetch) if self.nodes[from].is_old => fetch.cleanup = None,
+            Response::Fetch(fetch) if self.nodes[from].omits_cleanup_reports => {
+                fetch.cleanup = None
+            }
             Response::FetchSnapshot(piece) => piece.bytes = records.len() as u64,
             _ => {}
         }
