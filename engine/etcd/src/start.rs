@@ -1,30 +1,34 @@
 //! Starts a member from etcd's flags, and runs it until it is signalled or removed.
 //!
 //! 1. `flags` merges the arguments, environment variables and config file.
-//! 2. `conversion` prepares a data directory that etcd's tools have restored or wiped.
+//! 2. `conversion` prepares a data directory that etcd's tools have restored or wiped, or that has
+//!    the flat layout.
 //! 3. `cluster` combines the flags with those stored at the first start.
-//! 4. `ports` opens the client listeners, and `joining` asks the peers for this member's ID or
-//!    whether it was removed. `copies` handles a `member` directory that was put back.
-//! 5. `node` starts the engine, and `supervision` lets it serve once the state has caught up.
+//! 4. `decision` chooses whether to bootstrap, join, recover or just open the log.
+//! 5. `ports` opens the client listeners, and `preparation` carries out that choice. It asks the
+//!    peers through `joining`, and handles a `member` directory that was put back through `copies`.
+//! 6. `node` starts the engine, and `supervision` lets it serve once the state has caught up.
 //!
-//! Steps 2 to 5 are repeated in the same process when the node must advertise a new peer URL, move
-//! its files, or join under another ID.
+//! Steps 2 to 6 are repeated in the same process when the node must advertise a new peer URL, or
+//! join again with an empty directory.
 
 pub mod cluster;
 mod config_file;
 mod conversion;
 mod copies;
+pub mod decision;
 pub mod directory;
 mod engine_errors;
 pub mod flags;
+mod flat_layout;
 mod joining;
 mod kept_members;
 mod layout;
-mod member_folder;
 mod node;
 mod notices;
 mod peer_tls;
 mod ports;
+mod preparation;
 mod problems;
 mod rules;
 mod self_signed;
@@ -38,21 +42,23 @@ mod witness;
 mod yaml;
 
 use crate::api::messages::MemberInfo;
-use crate::server::listener::Server;
+use crate::server::background;
+use crate::server::listener::{Port, Server};
 use crate::server::member::{Member, MemberSetup};
 use crate::server::members::local_member_list;
 use crate::server::registration::ExitReason;
-use crate::server::{background, waiting};
 use crate::state::ids::member_id;
 use crate::state::machine::EtcdStateMachine;
-use copies::RecoveryAction;
+use cluster::ClusterConfig;
+use decision::{StartAction, StartFacts};
 use flags::Flags;
-use layout::DataDirLayout;
+use preparation::Preparation;
 use quorate_engine::{BackupWriter, is_restore_abandoned};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -136,6 +142,7 @@ async fn serve_with_restarts(
     Ok(())
 }
 
+/// Starts the member once, and serves clients until it must exit or start again.
 async fn serve(
     flags: &Flags,
     archive: ArchiveBackup<'_>,
@@ -143,149 +150,123 @@ async fn serve(
     mut signalled: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<ExitOrRestart, Box<dyn Error>> {
     let settings = Settings::from_flags(flags)?;
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: maximum,
-            maximum,
-        },
-    );
-    let connections_max =
-        (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
+    let connections_max = raise_open_files_limit();
     let data_dir = &settings.data_dir;
-    let found =
-        conversion::prepare_data_dir(data_dir, flags.get::<PathBuf>("wal-dir")?.as_deref())?;
-    let mut cluster = cluster::ClusterConfig::from_flags(flags, found.stored_flags)?;
-    cluster.is_first_start = found.is_first_start;
-    if is_forced && found.is_first_start && data_dir.join(directory::RESTORE_BACKUP_FILE).exists() {
-        cluster.remove_other_members();
-    }
+    let mut cluster = read_cluster_config(flags, data_dir)?;
     let rules = rules::settings_from_flags(flags)?;
-    if cluster.stored_flags.is_removed && !is_forced {
+    let facts = preparation::collect_facts(data_dir, &cluster, is_forced);
+    let action = decision::choose_start_action(facts);
+    if action == StartAction::ExitAsRemoved {
         notices::log_member_removed(data_dir);
         return Ok(ExitOrRestart::End);
     }
+
     let (ports, _socket_files) = ports::open(&settings).await?;
-    let mut setup = node::configure(flags, data_dir, &cluster)?;
-    let mut layout = found.layout;
-    if !is_forced && copies::join_if_peer_awaits_recovery(data_dir, &cluster).await? {
-        return Ok(ExitOrRestart::StartAgain);
+    let preparation = Preparation {
+        flags,
+        data_dir,
+        facts,
+        cluster: &mut cluster,
+        ports: &ports,
+        signalled: signalled.as_mut(),
+    };
+    let setup = match preparation.run(action).await? {
+        ControlFlow::Continue(setup) => setup,
+        ControlFlow::Break(end) => return Ok(end),
+    };
+
+    let engine_config = setup.config.clone();
+    let member_setup = describe_member(&settings, &cluster, &setup, facts);
+    let start_files = problems::StartupFiles::new(&settings, &setup.peer_tls);
+    let machine = EtcdStateMachine::default();
+    machine.lock().is_member_list_incomplete = !cluster.stored_flags.kept_members.is_empty();
+    let node = node::start(data_dir, &cluster, setup, archive, machine.clone())?;
+    mark_directory_copies_stale(data_dir, true);
+    let _recorder = witness::LogPositionRecorder::start(data_dir, node.durable_progress())?;
+    if let Some(own) = &settings.self_signed_cert {
+        own.save();
     }
-    let is_copy = witness::is_member_dir_a_copy(data_dir, &cluster.stored_flags);
-    let mut kept = Vec::new();
-    if is_copy {
-        let outcome = tokio::select! {
-            biased;
-            () = std::future::ready(()), if is_forced => RecoveryAction::RecoverAlone,
-            outcome = copies::choose_recovery_action(data_dir, &setup.config, &cluster) => outcome?,
-            never = waiting::serve_startup_probes(&ports) => match never {},
-            () = &mut signalled => return Ok(ExitOrRestart::End),
-        };
-        if let RecoveryAction::RecoverForAll(members) = outcome {
-            kept = members;
-            // The other voters listen, but only as waiting copies.
-            setup.config = setup.config.assume_stopped();
-        } else if let RecoveryAction::Rejoin(members) = outcome {
-            conversion::reset_data_dir_for_rejoin(
-                data_dir,
-                DataDirLayout::Nested,
-                &cluster.flags_for_rejoin(&members),
-            )?;
-            return Ok(ExitOrRestart::StartAgain);
-        }
-        copies::accept_copied_directory(data_dir)?;
-        setup.config = setup.config.recover_copied_directory();
-    }
-    if (is_copy || is_forced) && kept != cluster.stored_flags.kept_members {
-        let files = layout.unwrap_or(DataDirLayout::Nested).engine_dir(data_dir);
-        directory::update_stored_flags(&files, |first| first.kept_members.clone_from(&kept))?;
-        cluster.stored_flags.kept_members = kept;
-    }
-    let keeps_members = !cluster.stored_flags.kept_members.is_empty();
-    if is_forced {
-        setup.config = setup.config.recover_alone();
-        if flags.get_bool("assume-stopped")? == Some(true) {
-            setup.config = setup.config.assume_stopped();
-        }
-    } else if let Some(address) =
-        joining::find_peer_reporting_removal(&setup.config, &cluster).await
-    {
-        notices::log_removal_reported_by_peer(data_dir, &address);
-        return Ok(ExitOrRestart::End);
-    }
-    if cluster.is_first_start && cluster.stored_flags.joins {
-        let (id, due) = tokio::select! {
-            found = joining::fetch_node_id_and_layout(&setup.config, &cluster) => found?,
-            never = waiting::serve_startup_probes(&ports) => match never {},
-            () = &mut signalled => return Ok(ExitOrRestart::End),
-        };
-        (cluster.stored_flags.id, cluster.node_id) = (id, id.unwrap_or(cluster.node_id));
-        layout.get_or_insert(due);
-    }
-    let layout = layout.unwrap_or(DataDirLayout::Nested);
-    let peer_url = cluster.advertised_peer_url.to_string();
-    let place = MemberSetup {
+
+    let member = Member::new(node, machine, settings.limits, rules, member_setup);
+    let member = Arc::new(member);
+    let _background_tasks = background::spawn_tasks(&member, settings.compaction_retention);
+    let _file_checks = start_files.spawn_periodic_check(Arc::clone(&member));
+    let server = Server::new(Arc::clone(&member), connections_max);
+    let supervisor = Supervisor {
+        member: &member,
+        flags,
+        data_dir,
+        engine_config: &engine_config,
+        cluster_config: &cluster,
+    };
+    let stop = serve_clients(server, ports, &supervisor, signalled).await;
+    stop_node(&supervisor, stop).await
+}
+
+/// Raises the limit of open files as far as possible. Returns how many client connections it allows.
+fn raise_open_files_limit() -> u32 {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let limit = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    let _ = setrlimit(Resource::Nofile, limit);
+    let open_files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    (open_files_max / 2).min(CONNECTIONS_MAX) as u32
+}
+
+/// Prepares the data directory, and combines the flags with those that it stores.
+fn read_cluster_config(flags: &Flags, data_dir: &Path) -> Result<ClusterConfig, String> {
+    let wal_dir = flags.get::<PathBuf>("wal-dir")?;
+    let found = conversion::prepare_data_dir(data_dir, wal_dir.as_deref())?;
+    let mut cluster = ClusterConfig::from_flags(flags, found.stored_flags)?;
+    cluster.is_first_start = found.is_first_start;
+    Ok(cluster)
+}
+
+/// Returns what the server must know about this member's place in its cluster.
+fn describe_member(
+    settings: &Settings,
+    cluster: &ClusterConfig,
+    setup: &node::EngineSetup,
+    facts: StartFacts,
+) -> MemberSetup {
+    let has_recovered_alone = facts.is_copy && cluster.stored_flags.kept_members.is_empty();
+    MemberSetup {
         unauthenticated_peer_url: (!setup.peer_tls.requires_client_cert)
             .then(|| cluster.listen_peer_url.to_string()),
         info: MemberInfo {
             id: member_id(cluster.node_id),
             name: cluster.member_name.clone(),
-            peer_urls: vec![peer_url],
-            client_urls: settings.advertised_client_urls,
+            peer_urls: vec![cluster.advertised_peer_url.to_string()],
+            client_urls: settings.advertised_client_urls.clone(),
             is_learner: false,
         },
         initial_members: cluster.initial_members(),
-        is_force_new_cluster: is_forced || is_copy && !keeps_members,
+        is_force_new_cluster: facts.is_forced || has_recovered_alone,
         has_updated_peer_url: cluster.has_updated_peer_url(),
-    };
-    let start_files = problems::StartupFiles {
-        data_dir: data_dir.clone(),
-        layout,
-        client_tls: settings.tls.clone(),
-        peer_tls: setup.peer_tls.certificate_files.clone(),
-    };
-    let machine = EtcdStateMachine::default();
-    let config = setup.config.clone();
-    machine.lock().is_member_list_incomplete = keeps_members;
-    let node = node::start(data_dir, layout, &cluster, setup, archive, machine.clone())?;
-    mark_directory_copies_stale(data_dir, layout, true);
-    let _recorder = (layout == DataDirLayout::Nested)
-        .then(|| witness::LogPositionRecorder::start(data_dir, node.durable_progress()))
-        .transpose()?;
-    if let Some(own) = &settings.self_signed_cert {
-        own.save();
     }
-    let member = Arc::new(Member::new(
-        node.clone(),
-        machine,
-        settings.limits,
-        rules,
-        place,
-    ));
-    let _background_tasks = background::spawn_tasks(&member, settings.compaction_retention);
-    let _file_checks = start_files.spawn_periodic_check(Arc::clone(&member));
-    let server = Server::new(Arc::clone(&member), connections_max as u32);
+}
+
+/// Serves clients on `ports` until the node must stop, and returns why.
+async fn serve_clients(
+    server: Arc<Server>,
+    ports: Vec<Port>,
+    supervisor: &Supervisor<'_>,
+    signalled: impl Future<Output = ()>,
+) -> StopReason {
     let mut listeners: JoinSet<_> = ports
         .into_iter()
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
-    let supervisor = Supervisor {
-        member: &member,
-        flags,
-        data_dir,
-        layout,
-        engine_config: &config,
-        cluster_config: &cluster,
-    };
     let stop = tokio::select! {
         () = signalled => StopReason::Exit,
         stop = supervisor.run() => stop,
-        _ = node.stopped() => StopReason::Exit,
+        _ = supervisor.member.node.stopped() => StopReason::Exit,
     };
     listeners.shutdown().await;
     server.stop().await;
-    stop_node(&supervisor, stop).await
+    stop
 }
 
 /// Stops the node, and prepares its data directory for the next start.
@@ -296,7 +277,6 @@ async fn stop_node(
     let Supervisor {
         member,
         data_dir,
-        layout,
         engine_config,
         cluster_config,
         ..
@@ -305,7 +285,6 @@ async fn stop_node(
         && let Err(error) = updates::persist_peer_urls_if_changed(
             member,
             data_dir,
-            layout,
             cluster_config,
             &mut cluster_config.stored_flags.clone(),
         )
@@ -313,7 +292,7 @@ async fn stop_node(
         tracing::warn!("{error}");
     }
     if let Err(error) = member.node.stop().await {
-        if is_restore_abandoned(&layout.engine_dir(data_dir)) {
+        if is_restore_abandoned(&layout::engine_dir(data_dir)) {
             return Ok(ExitOrRestart::StartAgain);
         }
         // A cluster ID mismatch may be the reason why the node stopped.
@@ -324,11 +303,11 @@ async fn stop_node(
     }
     // If `member` was replaced under the running process, the next start must still notice.
     if !witness::is_log_rolled_back(data_dir) {
-        mark_directory_copies_stale(data_dir, layout, false);
+        mark_directory_copies_stale(data_dir, false);
     }
     match stop {
         StopReason::Exit => Ok(ExitOrRestart::End),
-        StopReason::NewPeerUrl | StopReason::NewLayout => Ok(ExitOrRestart::StartAgain),
+        StopReason::NewPeerUrl => Ok(ExitOrRestart::StartAgain),
         StopReason::CopiesBlockElections => {
             tracing::warn!(
                 "too many members are copies for a leader to be elected, so this member helps them \
@@ -342,7 +321,7 @@ async fn stop_node(
             if cluster_config.stored_flags.cluster_id.is_some()
                 || member.cluster_id_and_term_offset.initialized()
             {
-                directory::update_stored_flags(&layout.engine_dir(data_dir), |first| {
+                directory::update_stored_flags(&layout::engine_dir(data_dir), |first| {
                     first.is_removed = true
                 })?;
             }
@@ -352,7 +331,6 @@ async fn stop_node(
         StopReason::Departure(ExitReason::ListedUnderOtherId) => {
             conversion::reset_data_dir_for_rejoin(
                 data_dir,
-                layout,
                 &cluster_config.flags_for_rejoin(&local_member_list(member)),
             )?;
             Ok(ExitOrRestart::StartAgain)
@@ -365,10 +343,8 @@ async fn stop_node(
 
 /// Marks all existing copies of `member` as old. A failure is no reason to stop, because a member
 /// must start on a full disk.
-fn mark_directory_copies_stale(dir: &Path, layout: DataDirLayout, accepts_copy: bool) {
-    if layout == DataDirLayout::Nested
-        && let Err(error) = witness::increment_start_count(dir, accepts_copy)
-    {
+fn mark_directory_copies_stale(dir: &Path, accepts_copy: bool) {
+    if let Err(error) = witness::increment_start_count(dir, accepts_copy) {
         tracing::warn!("{error}");
     }
 }

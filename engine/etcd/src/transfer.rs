@@ -76,11 +76,11 @@ enum Command {
     },
     /// Stop all writes of a cluster until `etcdctl alarm disarm`, so that a backup misses none
     Freeze(Endpoint),
-    /// Switch a cluster to a later version of the state. Its members can then no longer go back
+    /// Switch a cluster to a later version of the state. This cannot be undone
     Upgrade {
         #[command(flatten)]
         endpoint: Endpoint,
-        /// The new version: 2 adds users and member calls, and 3 moves the data into `member`
+        /// The new version: 2 adds users and member calls, and 3 adds 16-digit member ids
         #[arg(long, value_name = "VERSION", default_value_t = 2)]
         #[arg(value_parser = clap::value_parser!(u32).range(2..=3))]
         to: u32,
@@ -301,16 +301,12 @@ async fn upgrade_state_version(
             format_error_with_login_hint(&error)
         ),
     })?;
-    let reached = response.version.max(2);
-    if reached < version {
+    if response.version < version {
         return Err(format!(
-            "{endpoint} runs release 0.4.0, so the cluster has version 2. Run this release of \
-             quorate-etcd on all members first"
+            "{endpoint} does not confirm version {version}. Run this release of quorate-etcd on \
+             all members first"
         ));
     }
-    println!("the cluster has version {reached}");
-    if version == 3 {
-        eprintln!("Restart the members one at a time. Each then moves its data into `member`.");
-    }
+    println!("the cluster has version {}", response.version);
     Ok(())
 }

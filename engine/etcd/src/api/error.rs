@@ -119,8 +119,8 @@ impl Error {
              another member"
         LEARNER UNAVAILABLE "rpc not supported for learner"
         NEEDS_UPGRADE FAILED_PRECONDITION
-            "this cluster can still be downgraded to quorate-etcd 0.3, which does not support this \
-             call. When all members run this release, run `quorate-etcd upgrade --endpoint URL`"
+            "this cluster has state version 1, which does not support this call. Run \
+             `quorate-etcd upgrade --endpoint URL`"
     }
 
     /// The error returned when the deadline set by the client has passed.

@@ -113,7 +113,7 @@ messages! {
     MemberRequest { 1 id "ID": uint64, 2 peer_urls "peerURLs": many(string) }
     /// The response message of MemberList, MemberRemove, MemberPromote and MemberUpdate.
     MemberListResponse { 1 header: one(Header), 2 members: many(MemberInfo) }
-    /// The request and response of Quorate's own Upgrade RPC. Release 0.4.0 knows no `version`.
+    /// The request and response of Quorate's own Upgrade RPC.
     Upgrade { 1 header: one(Header), 2 version: uint32 }
     MoveLeaderRequest { 1 target_id "targetID": uint64 }
     AlarmRequest {

@@ -46,8 +46,6 @@ pub async fn snapshot(call: &Call, _: Empty, sink: &ResponseSink) -> Result<()> 
     }
     let mut store = call.member.lock_state().await?.store.clone();
     store.auth.require_root_role(&call.caller)?;
-    // The version never decreases, so one read after the clone can represent all of its data.
-    let version = call.member.state_version();
     store.cluster.earlier_terms = call.member.response_header(0).unwrap_or_default().raft_term;
     let view = store.clone();
     let (bytes, _) = call
@@ -57,7 +55,7 @@ pub async fn snapshot(call: &Call, _: Empty, sink: &ResponseSink) -> Result<()> 
     let (responses, mut written) = mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {
         let _charge = charge;
-        let plan = PreparedBackup::from_store(&store, version)?;
+        let plan = PreparedBackup::from_store(&store)?;
         let blobs = BackupChunkWriter {
             responses,
             remaining_bytes: plan.file_bytes,

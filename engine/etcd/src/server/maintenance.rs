@@ -165,7 +165,7 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Budget
     Ok(call.unary_response(&response))
 }
 
-/// Raises the cluster's state version. Members cannot be downgraded to an older release afterwards.
+/// Raises the cluster's state version. It cannot be lowered again.
 pub async fn upgrade_state_version(call: &Call, request: Upgrade) -> Result<BudgetedResponse> {
     let member = &call.member;
     let version = u16::try_from(request.version.max(2)).unwrap_or(u16::MAX);

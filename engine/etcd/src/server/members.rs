@@ -252,7 +252,7 @@ pub async fn promote(
 
 /// Waits until a voter that has returned with an empty disk has its vote again.
 ///
-/// The leader needs no call for that. But scripts for release 0.4.0 promote such a member, and they
+/// The leader usually needs no call for that. But a script that promotes such a member anyway
 /// must succeed whether they come before or after the leader.
 async fn wait_for_wiped_voter_promotion(call: &Call, id: u64) -> Result<()> {
     let member = &call.member;
@@ -268,7 +268,7 @@ async fn wait_for_wiped_voter_promotion(call: &Call, id: u64) -> Result<()> {
         let is_voter = |peer: &Peer| member_id(peer.id) == id && peer.is_voter && peer.is_reachable;
         loop {
             let peers = with_timeout(member.node.peers()).await?;
-            // A member with a new peer URL needs this request, and so does a leader of 0.4.0.
+            // A member with a new peer URL needs this request.
             let is_replaced = peers.iter().any(is_observer) && !peers.iter().any(is_voter);
             if is_replaced
                 && matches!(

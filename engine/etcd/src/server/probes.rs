@@ -118,7 +118,7 @@ async fn check_linearizable_read(member: &Member) -> Result<(), String> {
 pub async fn endpoint_health(member: &Member) -> Result<(), Error> {
     member.catch_up().await?;
     Error::NO_VOTE.unless(!member.is_pending_voter())?;
-    // Learners of older clusters have always passed, and their scripts may wait for that.
+    // Below state version 3 a learner passes, and the scripts of such clusters may wait for that.
     Error::LEARNER.unless(member.node.status().is_voter || member.state_version() < 3)?;
     reachability::check_reachable_from_leader(member).await
 }

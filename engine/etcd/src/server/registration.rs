@@ -183,11 +183,7 @@ async fn is_member_id_taken(member: &Member, phase: MemberPhase, is_voter: bool)
     if is_voter || serves && matches!(phase, MemberPhase::Guest | MemberPhase::Learner) {
         return Ok(false);
     }
-    let mut peers = match member.node.peers().await {
-        // A leader of release 0.3.0 does not list its peers.
-        Err(_) if member.state_version() < 2 => return Ok(false),
-        peers => peers.map_err(Error::from)?,
-    };
+    let mut peers = member.node.peers().await?;
     peers.retain(|peer| member_id(peer.id) == member.info.id && peer.is_reachable);
     Ok(peers.iter().any(|peer| peer.is_voter) || !serves && peers.len() > 1)
 }

@@ -3,10 +3,9 @@
 
 use super::member::{LeaseRenewalRequest, Member, QUORUM_TIMEOUT, with_timeout};
 use crate::api::error::{Error, Result};
-use crate::api::messages::{Header, LeaseResponse};
+use crate::api::messages::Header;
 use crate::api::schema::Message;
 use crate::state::machine::{Question, Renewed};
-use futures_util::{StreamExt, TryStreamExt, stream};
 use prost::Message as _;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -22,8 +21,6 @@ pub const LEASES_PER_CALL_MAX: usize = 1024;
 const LEASES_PER_LEADER_QUERY_MAX: usize = 3 * LEASES_PER_CALL_MAX;
 /// The number of worker tasks that send renewal batches to the leader concurrently.
 pub const WORKER_COUNT: usize = 3;
-/// The number of concurrent requests per worker when the leader does not support batched renewals.
-const UNBATCHED_REQUESTS_MAX: usize = 64;
 
 /// Renews `leases` at the leader. Returns a response header and each lease's TTL, which is 0 if it
 /// has expired.
@@ -87,25 +84,7 @@ async fn renew_all(member: &Member, renewals: Vec<i64>) -> Result<(Option<Header
         ..Question::default()
     };
     let (header, Renewed { ttls }) = query_leader(member, &question).await?;
-    if ttls.len() == question.renewals.len() {
-        return Ok((header, ttls));
-    }
-    let single = stream::iter(question.renewals).map(|lease| async move {
-        let question = Question {
-            lease,
-            renews: true,
-            ..Question::default()
-        };
-        let (_, LeaseResponse { ttl, .. }) = query_leader(member, &question).await?;
-        Result::Ok(ttl)
-    });
-    Ok((
-        header,
-        single
-            .buffered(UNBATCHED_REQUESTS_MAX)
-            .try_collect()
-            .await?,
-    ))
+    Ok((header, ttls))
 }
 
 /// Sends a lease request to the leader, and returns a header and the response.

@@ -11,10 +11,10 @@ use super::directory::{
     self, COPY_DETECTION_FILE, FirstFlags, INITIAL_MEMBERS_FILE, RESTORE_BACKUP_FILE,
     RESTORE_IN_PROGRESS_MARKER, STORED_FLAGS_FILE, sync_dir,
 };
+use super::flat_layout;
 use super::layout::{
-    self, DataDirLayout, ENGINE_LOG_DIR, ENGINE_META_FILE, ETCD_DATABASE_PATH, MEMBER_DIR,
+    self, ENGINE_LOG_DIR, ENGINE_META_FILE, ETCD_DATABASE_PATH, MEMBER_DIR, MemberDirKind,
 };
-use super::member_folder::{self, MemberDirKind};
 use super::wal::{self, InitialCluster};
 use crate::state::backup::{self, Backup};
 use rustix::fs::{FlockOperation, flock};
@@ -32,8 +32,6 @@ pub struct StartupInfo {
     /// by etcdutl.
     pub stored_flags: Option<FirstFlags>,
     pub is_first_start: bool,
-    /// The layout of the existing data, if there is any.
-    pub layout: Option<DataDirLayout>,
 }
 
 /// Converts or resets the data directory if etcd's tools have restored or wiped it, and reads its
@@ -51,36 +49,17 @@ pub fn prepare_data_dir(dir: &Path, wal_dir: Option<&Path>) -> Result<StartupInf
             dir.display()
         ));
     }
-    if let Some(target) = DataDirLayout::unfinished_migration(dir) {
+    if flat_layout::has_unfinished_move(dir) {
         let _locks = lock_data_dir(dir)?;
-        target.finish_migration(dir)?;
+        flat_layout::finish_move(dir)?;
     }
-    if member_folder::detect_member_dir_kind(dir)? == MemberDirKind::Quorate {
+    if layout::detect_member_dir_kind(dir)? == MemberDirKind::Quorate {
         layout::check_no_etcd_database(dir)?;
     }
-    if member_folder::detect_member_dir_kind(dir)? == MemberDirKind::Etcd
-        || is_member_dir_wiped(dir)?
-    {
-        let _locks = lock_data_dir(dir)?;
-        // Check again, because another process may have done the work before the lock was acquired.
-        let restored = (member_folder::detect_member_dir_kind(dir)? == MemberDirKind::Etcd)
-            .then(|| read_etcdutl_restore(dir, wal_dir));
-        let restored = restored.transpose()?;
-        if is_member_dir_wiped(dir)? {
-            move_data_files_aside(dir)?;
-        }
-        if let Some((initial_members, backup)) = restored {
-            convert_restored_dir(dir, &initial_members, &backup)?;
-        }
+    if layout::detect_member_dir_kind(dir)? == MemberDirKind::Etcd || flat_layout::is_flat(dir)? {
+        convert_data_dir(dir, wal_dir)?;
     }
-    check_member_dir_matches(dir)?;
-    let layout =
-        DataDirLayout::detect(dir)?.or(match member_folder::detect_member_dir_kind(dir)? {
-            MemberDirKind::Placeholder => Some(DataDirLayout::Flat),
-            MemberDirKind::Quorate => Some(DataDirLayout::Nested),
-            MemberDirKind::Nobody | MemberDirKind::Etcd => None,
-        });
-    let files = layout.unwrap_or(DataDirLayout::Flat).engine_dir(dir);
+    let files = layout::engine_dir(dir);
     move_partial_log_aside(dir, &files)?;
     let (stored_flags, is_first_start) = match directory::read_stored_flags(&files)? {
         None => (
@@ -103,14 +82,34 @@ pub fn prepare_data_dir(dir: &Path, wal_dir: Option<&Path>) -> Result<StartupInf
     Ok(StartupInfo {
         stored_flags,
         is_first_start,
-        layout,
     })
+}
+
+/// Brings a directory that etcdutl has restored, or one in the flat layout, into the form that the
+/// engine opens. It inspects the directory under the lock, because another process may have been
+/// faster.
+fn convert_data_dir(dir: &Path, wal_dir: Option<&Path>) -> Result<(), String> {
+    let _locks = lock_data_dir(dir)?;
+    let restored = match layout::detect_member_dir_kind(dir)? {
+        MemberDirKind::Etcd => Some(read_etcdutl_restore(dir, wal_dir)?),
+        _ => None,
+    };
+    if flat_layout::is_wiped(dir)? {
+        move_data_files_aside(dir)?;
+    }
+    if let Some((initial_members, backup)) = restored {
+        convert_restored_dir(dir, &initial_members, &backup)?;
+    }
+    if flat_layout::is_flat(dir)? {
+        flat_layout::move_into_member_dir(dir)?;
+    }
+    Ok(())
 }
 
 /// Returns whether the only data in `dir` is that of etcd 2, which has no `member` directory.
 fn has_only_etcd_v2_data(dir: &Path, wal_dir: Option<&Path>) -> Result<bool, String> {
-    let is_in_use = member_folder::detect_member_dir_kind(dir)? != MemberDirKind::Nobody
-        || DataDirLayout::Flat.has_data(dir)
+    let is_in_use = layout::detect_member_dir_kind(dir)? != MemberDirKind::Nobody
+        || layout::has_data(dir)
         || [
             RESTORE_BACKUP_FILE,
             INITIAL_MEMBERS_FILE,
@@ -167,40 +166,6 @@ fn move_partial_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Fails if a placeholder `member` directory is an old copy or comes from another data directory.
-///
-/// With etcd, a copy of `member` is a backup. A placeholder holds no data, so starting would
-/// falsely suggest that the copy had been restored.
-fn check_member_dir_matches(dir: &Path) -> Result<(), String> {
-    if member_folder::detect_member_dir_kind(dir)? != MemberDirKind::Placeholder {
-        return Ok(());
-    }
-    let fits = match directory::read_stored_flags(dir)?.and_then(|first| first.member_folder) {
-        Some(noted) => member_folder::read_directory_stamp(dir)?.is_same_or_newer(noted),
-        None => [ENGINE_META_FILE, RESTORE_BACKUP_FILE]
-            .iter()
-            .any(|name| dir.join(name).exists()),
-    };
-    if fits {
-        Ok(())
-    } else {
-        Err(format!(
-            "the `member` directory in {} is an older copy or from another data directory, and \
-             holds no data itself. Use the whole data directory that it came from, or move it into \
-             the `wiped-N` directory that holds its data files and use that as --data-dir. To \
-             start without data, remove `member`",
-            dir.display()
-        ))
-    }
-}
-
-/// Returns whether the `member` directory that quorate-etcd created has been removed or replaced.
-pub fn is_member_dir_wiped(dir: &Path) -> Result<bool, String> {
-    let had_ours =
-        directory::read_stored_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
-    Ok(had_ours && member_folder::detect_member_dir_kind(dir)? != MemberDirKind::Placeholder)
-}
-
 fn refusal_message(dir: &Path, cause: &str) -> String {
     format!(
         "{} is a data directory of etcd, and stays untouched because {cause}. Start etcd on it, \
@@ -217,7 +182,7 @@ pub fn lock_data_dir(dir: &Path) -> Result<Vec<File>, String> {
     for path in [
         dir.to_owned(),
         dir.join(".lock"),
-        DataDirLayout::Nested.engine_dir(dir).join(".lock"),
+        layout::engine_dir(dir).join(".lock"),
         dir.join(ETCD_DATABASE_PATH),
     ] {
         if !path.is_file() && path != dir {
@@ -267,7 +232,7 @@ fn read_etcdutl_restore(
     let mut own =
         own.filter(|name| dir.join(name).exists() && !(*name == RESTORE_BACKUP_FILE && is_begun));
     if let Some(name) = own.next()
-        && !is_member_dir_wiped(dir)?
+        && !flat_layout::is_wiped(dir)?
     {
         return Err(format!(
             "{} contains both a `member` directory from etcdutl and {name} from quorate-etcd. Move \
@@ -325,21 +290,12 @@ fn convert_restored_dir(
 }
 
 /// Moves the data of a stopped member aside, so that its next start joins with `flags`.
-pub fn reset_data_dir_for_rejoin(
-    dir: &Path,
-    layout: DataDirLayout,
-    flags: &FirstFlags,
-) -> Result<(), String> {
+pub fn reset_data_dir_for_rejoin(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
     let _locks = lock_data_dir(dir)?;
     directory::write_initial_members(dir, flags)?;
-    let steps = || {
-        let mut names = Vec::from_iter(dir.join(MEMBER_DIR).exists().then(|| MEMBER_DIR.into()));
-        if layout == DataDirLayout::Flat {
-            names.extend(layout::list_data_files(dir)?);
-        }
-        move_aside(dir, "wiped", &names)
-    };
-    let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
+    let names = Vec::from_iter(dir.join(MEMBER_DIR).exists().then(|| MEMBER_DIR.into()));
+    let aside = move_aside(dir, "wiped", &names)
+        .map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
         "this member is joining its cluster with an empty directory. Its old data is in {}. Keep \
          that directory until you know that the cluster has all of its keys",
@@ -348,8 +304,8 @@ pub fn reset_data_dir_for_rejoin(
     Ok(())
 }
 
-/// Moves quorate-etcd's data files into a `wiped-N` subdirectory. Unrelated files stay, because the
-/// data directory may be the root of a volume.
+/// Moves the files of the flat layout into a `wiped-N` subdirectory. Unrelated files stay, because
+/// the data directory may be the root of a volume.
 fn move_data_files_aside(dir: &Path) -> Result<(), String> {
     let steps = || {
         let mut names = Vec::from_iter(
@@ -357,7 +313,7 @@ fn move_data_files_aside(dir: &Path) -> Result<(), String> {
                 .exists()
                 .then(|| INITIAL_MEMBERS_FILE.into()),
         );
-        names.extend(layout::list_data_files(dir)?);
+        names.extend(flat_layout::list_data_files(dir)?);
         move_aside(dir, "wiped", &names)
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;

@@ -15,7 +15,7 @@
 
 use super::cluster::ClusterConfig;
 use super::directory::{self, FirstFlags, KeptMember, RESTORE_BACKUP_FILE};
-use super::layout::{DataDirLayout, ENGINE_LOG_DIR};
+use super::layout::{self, ENGINE_LOG_DIR};
 use super::survey::{self, LogEnd, RecoveryChoice, RecoverySurvey};
 use super::{conversion, joining, ports, witness};
 use crate::api::messages::MemberInfo;
@@ -129,7 +129,7 @@ async fn wait_until_chosen_to_recover(
 
 fn read_log_end(dir: &Path, cluster: &ClusterConfig) -> Result<LogEnd, String> {
     let _locks = conversion::lock_data_dir(dir)?;
-    let log = DataDirLayout::Nested.engine_dir(dir).join(ENGINE_LOG_DIR);
+    let log = layout::engine_dir(dir).join(ENGINE_LOG_DIR);
     let (end, mut voters) = quorate_engine::inspect_copied_log(&log)
         .map_err(|error| format!("its log cannot be recovered: {error}"))?;
     // After an interrupted recovery, the log names only this member.
@@ -250,13 +250,6 @@ async fn is_peer_awaiting_recovery(address: &str) -> bool {
     let mut response = [0; COPIED_MEMBER_BANNER.len()];
     let ask = async {
         let mut stream = TcpStream::connect(address).await?;
-        // A proxy may end both directions when one ends. But 0.6.0 responds only to that end.
-        if timeout(3 * BANNER_DELAY, stream.peek(&mut [0]))
-            .await
-            .is_err()
-        {
-            stream.shutdown().await?;
-        }
         stream.read_exact(&mut response).await
     };
     let _ = timeout(3 * BANNER_DELAY + FIRST_BYTE_TIMEOUT, ask).await;
@@ -302,12 +295,6 @@ pub async fn join_if_peer_awaits_recovery(
     dir: &Path,
     cluster: &ClusterConfig,
 ) -> Result<bool, String> {
-    if !cluster.is_first_start
-        || cluster.stored_flags.joins
-        || dir.join(RESTORE_BACKUP_FILE).exists()
-    {
-        return Ok(false);
-    }
     let ask = async |address: String| is_peer_awaiting_recovery(&address).await.then_some(address);
     let responses = join_all(cluster.other_peer_addresses().into_iter().map(ask)).await;
     let Some(address) = responses.into_iter().flatten().next() else {
@@ -359,7 +346,7 @@ async fn check_no_peer_connects(dir: &Path, cluster: &ClusterConfig) -> Result<(
 pub fn accept_copied_directory(dir: &Path) -> Result<(), String> {
     let _locks = conversion::lock_data_dir(dir)?;
     tracing::warn!("the `member` directory is a copy. Writes since that copy was taken are lost");
-    let log = DataDirLayout::Nested.engine_dir(dir).join(ENGINE_LOG_DIR);
+    let log = layout::engine_dir(dir).join(ENGINE_LOG_DIR);
     quorate_engine::trim_live_copy(&log)
         .map_err(|error| format!("cannot prepare {}: {error}", log.display()))
 }

@@ -55,8 +55,8 @@ pub struct FirstFlags {
     /// The cluster ID reported in response headers, stored once the member is ready to serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<u64>,
-    /// The identifier written into the placeholder `member` directory. If this is set but that
-    /// directory is missing, the member has been wiped.
+    /// The identifier of the flat layout's placeholder `member` directory. If this is set but
+    /// that directory is missing, the member has been wiped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member_folder: Option<Mark>,
     /// The peer URLs of other members, as set by membership RPCs.

@@ -84,7 +84,7 @@ fn parse_bool(text: &str) -> Option<bool> {
 }
 
 /// Returns whether a setting turns lease checkpoints on, with the feature gate of etcd 3.6 or the
-/// flag of earlier releases.
+/// flag of etcd 3.5.
 fn enables_lease_checkpoints(name: &str, value: &str) -> bool {
     let is_on = |value: &str| parse_bool(value.trim()) == Some(true);
     match name {

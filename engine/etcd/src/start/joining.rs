@@ -2,7 +2,6 @@
 //! ID mismatch or a split cluster.
 
 use super::cluster::ClusterConfig;
-use super::layout::DataDirLayout;
 use super::node::BOOTSTRAP_SERVERS_SETTING;
 use super::notices;
 use crate::server::member::Member;
@@ -22,24 +21,22 @@ pub const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const STARTUP_QUERY_TIMEOUT: Duration = Duration::from_millis(300);
 const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks the cluster for a joining member's node ID, and for the layout of its data directory.
+/// Asks the cluster for a joining member's node ID.
 ///
 /// The member is found by the peer URL given to MemberAdd, by its name, or else by a listed peer
 /// URL. If none matches, the ID is `None`, and is then derived from the name.
-pub async fn fetch_node_id_and_layout(
+pub async fn fetch_node_id(
     config: &Config,
     cluster: &ClusterConfig,
-) -> Result<(Option<i32>, DataDirLayout), String> {
+) -> Result<Option<i32>, String> {
     let Listing {
         members,
         is_removed,
-        state_version,
         leader,
         ..
     } = query_member_list(config, cluster.node_id).await?;
     let name = &cluster.member_name;
     let url = cluster.advertised_peer_url.to_string();
-    let layout = DataDirLayout::for_state_version(state_version);
     let reserved = members
         .iter()
         .find(|one| one.name.is_empty() && has_peer_url(one, &url));
@@ -58,7 +55,7 @@ pub async fn fetch_node_id_and_layout(
         if own.id == member_id(leader) {
             return Err(notices::duplicate_id_error(own.id, name));
         }
-        return Ok((node_id_from_member_id(own.id), layout));
+        return Ok(node_id_from_member_id(own.id));
     }
     let remedy = format!("Run `etcdctl member add {name} --peer-urls={url}` first");
     if is_removed
@@ -76,7 +73,7 @@ pub async fn fetch_node_id_and_layout(
             "the name {name} maps to the id of another member. {remedy}"
         ))
     } else {
-        Ok((None, layout))
+        Ok(None)
     }
 }
 
@@ -201,8 +198,6 @@ async fn query_member_list(config: &Config, id: i32) -> Result<Listing, String> 
     loop {
         match config.ask_leader(member_list_request(id)).await {
             Ok(response) => return Listing::decode(&*response).map_err(|error| error.to_string()),
-            // A cluster whose leader runs release 0.3 has no MemberAdd.
-            Err(Error::Invalid(_)) => return Ok(Listing::default()),
             Err(Error::Setup(text)) => return Err(text),
             Err(error) => tracing::warn!(
                 "this member waits for the cluster to join: {error}. It cannot vote until it has \

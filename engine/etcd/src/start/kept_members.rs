@@ -39,6 +39,10 @@ pub async fn restore_member_list(member: &Member, files: &Path, kept: &[KeptMemb
 }
 
 async fn add_to_member_list(member: &Member, kept: &KeptMember) -> Result<()> {
+    // State version 1 cannot list a member that is not running.
+    if member.state_version() < 2 {
+        member.node.raise_version(2).await?;
+    }
     let seat = Seat {
         id: member_id(kept.id),
         peer_urls: vec![kept.url.clone()],

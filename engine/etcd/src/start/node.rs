@@ -3,8 +3,7 @@
 use super::cluster::ClusterConfig;
 use super::engine_errors::describe_with_etcd_flags;
 use super::flags::Flags;
-use super::layout::DataDirLayout;
-use super::{directory, peer_tls, ports, problems};
+use super::{directory, layout, peer_tls, ports, problems};
 use crate::state::machine::EtcdStateMachine;
 use quorate_engine::{BackupWriter, Config, Node};
 use std::error::Error;
@@ -88,7 +87,6 @@ pub fn configure(
 
 pub fn start(
     dir: &Path,
-    layout: DataDirLayout,
     cluster: &ClusterConfig,
     EngineSetup {
         mut config,
@@ -97,11 +95,10 @@ pub fn start(
     archive: Option<&Arc<BackupWriter>>,
     machine: EtcdStateMachine,
 ) -> Result<Node<EtcdStateMachine>, Box<dyn Error>> {
-    let files = layout.engine_dir(dir);
-    config = config.set("node.id", cluster.node_id);
-    if layout == DataDirLayout::Nested {
-        config = config.set("metadata.log.dir", std::path::absolute(&files)?.display());
-    }
+    let files = layout::engine_dir(dir);
+    config = config
+        .set("node.id", cluster.node_id)
+        .set("metadata.log.dir", std::path::absolute(&files)?.display());
     let backup = dir.join(directory::RESTORE_BACKUP_FILE);
     if archive.is_some() && cluster.is_first_start && cluster.stored_flags.joins {
         tracing::warn!(
@@ -115,7 +112,7 @@ pub fn start(
         (true, false, None) => config.format_if_empty(),
         (false, _, None) => config,
     };
-    layout.create(dir)?;
+    layout::create_member_dir(dir)?;
     if archive.is_none() {
         problems::record_empty_bootstrap(dir, &files, cluster)?;
     }

@@ -31,14 +31,6 @@ pub fn duplicate_id_error(id: u64, name: &str) -> String {
     )
 }
 
-pub fn warn_member_dir_is_no_backup(dir: &Path) {
-    tracing::warn!(
-        "a copy of `member` is not a backup, because the data is stored next to that directory. \
-         Copy all of {}, or run `quorate-etcd upgrade --to 3` and restart each member",
-        dir.display()
-    );
-}
-
 pub fn notify_ready(member: &Member) {
     let id = format!("{:x}", member.info.id);
     if local_member_list(member).len() > 1 {

@@ -8,8 +8,9 @@
 
 use super::cluster::ClusterConfig;
 use super::directory::{self, COPY_DETECTION_FILE, RESTORE_BACKUP_FILE};
-use super::layout::{self, DataDirLayout, ENGINE_LOG_DIR};
-use super::peer_tls::CertificateLoader;
+use super::layout::{self, ENGINE_LOG_DIR};
+use super::peer_tls::{CertificateLoader, PeerTls};
+use super::settings::Settings;
 use crate::server::member::Member;
 use crate::tls::Files;
 use std::io::Write;
@@ -46,20 +47,27 @@ pub fn record_empty_bootstrap(
 
 /// The files that a start of this member reads, in addition to the engine's.
 pub struct StartupFiles {
-    pub data_dir: PathBuf,
-    pub layout: DataDirLayout,
-    pub client_tls: Option<Files>,
-    pub peer_tls: Vec<(Files, CertificateLoader)>,
+    data_dir: PathBuf,
+    client_tls: Option<Files>,
+    peer_tls: Vec<(Files, CertificateLoader)>,
 }
 
 impl StartupFiles {
+    pub fn new(settings: &Settings, peer_tls: &PeerTls) -> Self {
+        Self {
+            data_dir: settings.data_dir.clone(),
+            client_tls: settings.tls.clone(),
+            peer_tls: peer_tls.certificate_files.clone(),
+        }
+    }
+
     /// Checks the files every few seconds, until the result is dropped.
     pub fn spawn_periodic_check(self, member: Arc<Member>) -> JoinSet<()> {
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut next_start = member.node.local_problem_reporter();
             let mut empty_start = member.node.local_problem_reporter();
-            let files = self.layout.engine_dir(&self.data_dir);
+            let files = layout::engine_dir(&self.data_dir);
             let note = files.join(EMPTY_BOOTSTRAP_MARKER_FILE);
             member.cluster_id_and_term_offset.wait().await;
             loop {
@@ -89,10 +97,11 @@ impl StartupFiles {
     fn check_restartable(&self) -> Result<(), String> {
         layout::check_member_dir_nesting(&self.data_dir)?;
         layout::check_readable(&self.data_dir)?;
-        if DataDirLayout::detect(&self.data_dir)? == Some(DataDirLayout::Nested) {
+        layout::check_single_copy(&self.data_dir)?;
+        if layout::has_data(&layout::engine_dir(&self.data_dir)) {
             layout::check_no_etcd_database(&self.data_dir)?;
         }
-        directory::read_stored_flags(&self.layout.engine_dir(&self.data_dir))?;
+        directory::read_stored_flags(&layout::engine_dir(&self.data_dir))?;
         if let Some(files) = &self.client_tls {
             files.check()?;
             if !files.authority.is_empty() {

@@ -2,11 +2,8 @@
 
 use super::cluster::ClusterConfig;
 use super::flags::Flags;
-use super::layout::DataDirLayout;
 use super::settings::Settings;
-use super::{
-    conversion, copies, directory, joining, kept_members, member_folder, node, notices, updates,
-};
+use super::{copies, directory, joining, kept_members, layout, node, notices, updates};
 use crate::server::member::Member;
 use crate::server::registration::{self, ExitReason};
 use quorate_engine::Config;
@@ -17,8 +14,6 @@ pub enum StopReason {
     /// The process was signalled, or the node has failed.
     Exit,
     NewPeerUrl,
-    /// The files must move to the layout of the cluster's state version.
-    NewLayout,
     /// The member must take part in the recovery of a cluster of copies.
     CopiesBlockElections,
     Departure(ExitReason),
@@ -28,7 +23,6 @@ pub struct Supervisor<'a> {
     pub member: &'a Member,
     pub flags: &'a Flags,
     pub data_dir: &'a Path,
-    pub layout: DataDirLayout,
     pub engine_config: &'a Config,
     pub cluster_config: &'a ClusterConfig,
 }
@@ -47,22 +41,8 @@ impl Supervisor<'_> {
             () = self.wait_for_blocking_copies() => return StopReason::CopiesBlockElections,
         }
         let kept = &self.cluster_config.stored_flags.kept_members;
-        kept_members::restore_member_list(
-            self.member,
-            &self.layout.engine_dir(self.data_dir),
-            kept,
-        )
-        .await;
-        let due = DataDirLayout::for_state_version(self.member.state_version().into());
-        if due != self.layout {
-            match due.schedule_migration(self.data_dir) {
-                Ok(()) => return StopReason::NewLayout,
-                Err(cause) => tracing::warn!(
-                    "cannot change the layout of the data directory yet, so the data stays where \
-                     it is: {cause}"
-                ),
-            }
-        }
+        kept_members::restore_member_list(self.member, &layout::engine_dir(self.data_dir), kept)
+            .await;
         let has_served = self.cluster_config.stored_flags.cluster_id.is_some();
         tokio::select! {
             reason = registration::maintain_registration(self.member, has_served) => {
@@ -84,7 +64,7 @@ impl Supervisor<'_> {
                 continue;
             }
             // In its first run, a member stores the ids after it has read its flags.
-            if let Ok(Some(flags)) = directory::read_stored_flags(&self.layout.engine_dir(dir)) {
+            if let Ok(Some(flags)) = directory::read_stored_flags(&layout::engine_dir(dir)) {
                 cluster.stored_flags = flags;
             }
             if copies::are_copies_blocking_elections(dir, config, &cluster, &status.voters).await {
@@ -98,13 +78,12 @@ impl Supervisor<'_> {
         let Self {
             member,
             data_dir: dir,
-            layout,
             cluster_config: cluster,
             ..
         } = *self;
         let (id, _) = *member.cluster_id_and_term_offset.wait().await;
         if cluster.stored_flags.cluster_id != Some(id)
-            && let Err(error) = directory::update_stored_flags(&layout.engine_dir(dir), |first| {
+            && let Err(error) = directory::update_stored_flags(&layout::engine_dir(dir), |first| {
                 first.cluster_id = Some(id)
             })
         {
@@ -115,29 +94,18 @@ impl Supervisor<'_> {
                 "ETCD_ROOT_PASSWORD is set, but authentication is off. Run `etcdctl auth enable`"
             );
         }
-        if layout == DataDirLayout::Flat {
-            notices::warn_member_dir_is_no_backup(dir);
-        }
-        let has_folder =
-            layout == DataDirLayout::Nested || member_folder::create_if_needed(member, dir).await;
         notices::notify_ready(member);
-        let endless = async {
-            tokio::join!(
-                member_folder::retry_creation(member, dir, has_folder),
-                joining::watch_for_cluster_split(member, self.engine_config, cluster, id),
-            )
-        };
         let check = || self.check_restartable();
         tokio::select! {
-            () = updates::persist_peer_url_changes(member, dir, layout, cluster, check) => {}
-            _ = endless => {}
+            () = updates::persist_peer_url_changes(member, dir, cluster, check) => {}
+            () = joining::watch_for_cluster_split(member, self.engine_config, cluster, id) => {}
         }
     }
 
     /// Checks that the node could restart, by validating the data directory and TLS files. A
     /// running member keeps working when these are broken.
     fn check_restartable(&self) -> Result<(), String> {
-        if conversion::is_member_dir_wiped(self.data_dir)? || !self.layout.has_data(self.data_dir) {
+        if !layout::has_data(&layout::engine_dir(self.data_dir)) {
             return Err("its `member` directory is gone".to_owned());
         }
         if let Some(files) = Settings::from_flags(self.flags)

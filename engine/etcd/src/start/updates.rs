@@ -3,8 +3,7 @@
 
 use super::cluster::ClusterConfig;
 use super::directory::{self, FirstFlags};
-use super::layout::DataDirLayout;
-use super::witness;
+use super::{layout, witness};
 use crate::server::member::Member;
 use crate::server::members::local_member_list;
 use crate::url::{Url, is_same_address};
@@ -24,14 +23,13 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub async fn persist_peer_url_changes(
     member: &Member,
     dir: &Path,
-    layout: DataDirLayout,
     cluster: &ClusterConfig,
     check_start: impl Fn() -> Result<(), String>,
 ) {
     let mut noted = cluster.stored_flags.clone();
     let mut own = None;
     loop {
-        match persist_peer_urls_if_changed(member, dir, layout, cluster, &mut noted) {
+        match persist_peer_urls_if_changed(member, dir, cluster, &mut noted) {
             Ok(Some(new)) if own.as_ref() != Some(&new) => {
                 if !is_same_address(&new, &cluster.advertised_peer_url)
                     && is_listening_at_url(cluster, &new).await
@@ -68,7 +66,6 @@ pub async fn persist_peer_url_changes(
 pub fn persist_peer_urls_if_changed(
     member: &Member,
     dir: &Path,
-    layout: DataDirLayout,
     cluster: &ClusterConfig,
     noted: &mut FirstFlags,
 ) -> Result<Option<Url>, String> {
@@ -95,13 +92,11 @@ pub fn persist_peer_urls_if_changed(
         .filter(|one| one.id != member.info.id);
     let others = Vec::from_iter(others.flat_map(|one| one.peer_urls));
     if (&moved, &peers, &others) != (&noted.moved, &noted.peers, &noted.others) {
-        directory::update_stored_flags(&layout.engine_dir(dir), |first| {
+        directory::update_stored_flags(&layout::engine_dir(dir), |first| {
             (first.moved, first.peers, first.others) =
                 (moved.clone(), peers.clone(), others.clone());
         })?;
-        if layout == DataDirLayout::Nested {
-            witness::increment_start_count(dir, false)?;
-        }
+        witness::increment_start_count(dir, false)?;
         (noted.moved, noted.peers, noted.others) = (moved, peers, others);
     }
     Ok(new.cloned())

@@ -10,7 +10,7 @@
 //! thread, so the witness may lag behind the log, but is never ahead of it.
 
 use super::directory::{self, COPY_DETECTION_FILE, FirstFlags, Mark};
-use super::layout::{DataDirLayout, ENGINE_LOG_DIR};
+use super::layout::{self, ENGINE_LOG_DIR};
 use crate::server::member::random_id;
 use quorate_engine::{DurablePosition, DurableProgress};
 use serde::Deserialize;
@@ -124,7 +124,7 @@ pub fn is_log_rolled_back(dir: &Path) -> bool {
             log_epoch,
             log_end,
         };
-        position.is_ahead_of_stored_log(&DataDirLayout::Nested.engine_dir(dir).join(ENGINE_LOG_DIR))
+        position.is_ahead_of_stored_log(&layout::engine_dir(dir).join(ENGINE_LOG_DIR))
     })
 }
 
@@ -151,7 +151,7 @@ pub fn other_peer_urls(dir: &Path, first: &FirstFlags) -> Vec<String> {
 /// Raises the counter, which outdates all existing copies. A crash at any point leaves `member`
 /// level with its witness or ahead of it. With `accepts_copy`, a copy becomes the original.
 pub fn increment_start_count(dir: &Path, accepts_copy: bool) -> Result<(), String> {
-    let files = DataDirLayout::Nested.engine_dir(dir);
+    let files = layout::engine_dir(dir);
     let Some(first) = directory::read_stored_flags(&files)? else {
         return Ok(());
     };

@@ -14,7 +14,7 @@
 //!
 //! A phase is not stored. It follows from three replicated facts: the role requested in the
 //! [`Roster`], the engine's voters, and whether the member has announced that its data directory
-//! votes. So a new leader resumes any change, and release 0.4.0 applies the same commands.
+//! votes. So a new leader resumes any change.
 //!
 //! Every voter of the engine is listed as a voter, and a listed voter is healthy only if its vote
 //! counts. So whenever most listed voters are healthy, the engine has a majority.

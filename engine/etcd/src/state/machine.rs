@@ -40,19 +40,19 @@ messages! {
     /// The response is `Renewed` if `renewals` is set, `Listing` if `lists_members` is set,
     /// `Reachability` if `probed_start` is set, and `LeaseResponse` otherwise.
     Question {
-        1 lease: int64, 2 renews: bool, 3 member: uint64, 4 renewals: many(int64),
+        1 lease: int64, 3 member: uint64, 4 renewals: many(int64),
         5 lists_members: bool, 6 probed_start: int64
     }
     /// The leader's result of probing a member's peer URL, as one of `reachability::verdict`.
     Reachability { 15 verdict: uint32 }
     /// The leader's response to a member list query from a starting member. `is_removed` says
-    /// whether the requester's ID was permanently removed.
+    /// whether the requester's ID was permanently removed. A joining member of release 0.8.0 reads
+    /// `state_version`.
     Listing {
         10 members: many(MemberInfo), 11 is_removed: bool, 12 cluster_id: uint64,
         13 state_version: uint32, 14 leader: int32
     }
-    /// The leader's response to a batch of lease renewals. `ttls` is empty if the leader runs
-    /// release 0.3.0, which does not support batches.
+    /// The leader's response to a batch of lease renewals.
     Renewed { 9 ttls: many(int64) }
 }
 
@@ -320,7 +320,6 @@ impl StateMachine for EtcdStateMachine {
             return Renewed { ttls }.encode_to_vec();
         }
         let (ttl, granted_ttl) = match state.store.leases.get(&id) {
-            _ if question.renews => (renew(id), 0),
             Some(lease) => (
                 deadlines.time_left(id).unwrap_or_default().as_secs() as i64,
                 lease.ttl,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// The values of `Reachability::verdict`. A leader of an older release responds with 0.
+/// The values of `Reachability::verdict`.
 pub mod verdict {
     pub const PENDING: u32 = 1;
     pub const REACHABLE: u32 = 2;

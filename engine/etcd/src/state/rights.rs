@@ -129,7 +129,7 @@ impl KeyPermissions<'_> {
     /// Checks that the caller's roles together grant `access` to the whole key range.
     ///
     /// A reversed range is empty, and needs only its first key. Another verdict would need a new
-    /// state version, because members must apply a logged Txn as every earlier release did.
+    /// state version, because members must replay a stored Txn with the result that it first had.
     pub fn check_keys(&self, access: AccessKind, keys: KeyRange<'_>) -> Result<()> {
         let mut from = keys.0;
         let mut step = 0;

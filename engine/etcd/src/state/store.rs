@@ -88,8 +88,8 @@ impl Command {
             .or(self.txn.as_deref().map(Op::Txn))
     }
 
-    /// Returns the lowest state version that supports this command. Release 0.3 would ignore a
-    /// newer command and report success.
+    /// Returns the lowest state version that supports this command. A snapshot of a lower version
+    /// could not hold its effect.
     pub fn required_state_version(&self) -> u16 {
         let freezes = (self.alarm.as_ref())
             .is_some_and(|one| one.alarm == alarm::CORRUPT && one.action == action::ACTIVATE);

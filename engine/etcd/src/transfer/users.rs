@@ -14,12 +14,9 @@ use std::io::{self, Seek, Write};
 pub async fn has_users_or_roles(source: &Client) -> Result<bool> {
     for method in ["Auth/UserList", "Auth/RoleList"] {
         // Both responses have the same fields.
-        match source.call::<RolesResponse>(method, &Empty {}).await {
-            Ok(list) if !list.roles.is_empty() => return Ok(true),
-            Ok(_) => {}
-            // Release 0.3.0 has no users.
-            Err(error) if error.code == UNIMPLEMENTED => {}
-            Err(error) => return Err(error),
+        let list = source.call::<RolesResponse>(method, &Empty {}).await?;
+        if !list.roles.is_empty() {
+            return Ok(true);
         }
     }
     Ok(false)

@@ -114,7 +114,7 @@ fn no_bbolt_branch_page_has_a_single_child() {
         let store = filled_store(count, 9000);
         let file = file_of(&store);
         assert_eq!(
-            PreparedBackup::from_store(&store, 2).unwrap().file_bytes,
+            PreparedBackup::from_store(&store).unwrap().file_bytes,
             file.len() as u64
         );
         assert_eq!(branches(&file).is_empty(), count == 1);

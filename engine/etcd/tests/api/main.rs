@@ -34,6 +34,7 @@ mod moving;
 mod returning;
 mod rollbacks;
 mod runbooks;
+mod start_decision;
 mod starts;
 mod state;
 mod tls;
