@@ -4,7 +4,6 @@
 //! also polls until the change is visible.
 
 use crate::blocking_client::BlockingClient;
-use quorate_properties::text_of;
 use quorate_security::{ClientSecurity, Hash, SecurityError, format_acl_line};
 use quorate_types::{ErrorCode, NodeId};
 use quorate_wire::create_acls::AclCreation;
@@ -285,7 +284,9 @@ pub fn fetch_user_and_acl_files(
             "the node's release cannot send its files. Choose another node, or copy them by hand",
         )
     })?;
-    Ok([files.users, files.rules].map(|file| file.as_deref().map(text_of)))
+    // The node sends the text that it has decoded, which is UTF-8.
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    Ok([files.users, files.rules].map(|file| file.as_deref().map(text)))
 }
 
 /// Sends a change to one node, then polls with `list` until `is_done` accepts the result.

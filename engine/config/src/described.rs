@@ -23,24 +23,6 @@ const SECRET_KEY_SUFFIXES: [&str; 5] = [
     ".certificates",
 ];
 
-/// Returns whether `key` was not configured and the application has not changed `value` from its
-/// default.
-pub(super) fn has_default_value(described: &[DescribedConfig], key: &Key, value: u64) -> bool {
-    let found = described.iter().find(|one| one.name == key.name);
-    found.is_some_and(|one| {
-        one.config_source == DEFAULT_CONFIG_SOURCE && one.value == Some(value.to_string())
-    })
-}
-
-/// Returns the value of `key` if it was configured explicitly.
-pub(super) fn explicit_value<'a>(described: &'a [DescribedConfig], key: &Key) -> Option<&'a str> {
-    let found = described.iter().find(|one| one.name == key.name);
-    found
-        .filter(|one| one.config_source == STATIC_CONFIG_SOURCE)?
-        .value
-        .as_deref()
-}
-
 /// Builds the DescribeConfigs entries for all keys. The values of secrets and derived defaults are
 /// omitted.
 pub(super) fn describe_configs(values: &ConfigValues) -> Vec<DescribedConfig> {

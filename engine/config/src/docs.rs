@@ -57,8 +57,9 @@ value from another place. It also refuses a variable that looks like a misspelle
 
 ## The configuration file
 
-The file has Java's `.properties` format. It may be encoded in UTF-8, in Latin-1, or in UTF-16 with
-a byte-order mark.
+The file has Java's `.properties` format. It must be encoded in UTF-8, or in UTF-16 with a
+byte-order mark. A byte of another encoding, such as Latin-1, is ignored in a comment, and is an
+error in a setting. The same applies to the files of users, ACLs and client settings.
 
 - A key with an empty value counts as not set.
 - Quotes, and a `#` after a value, are part of the value.

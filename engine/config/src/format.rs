@@ -11,8 +11,6 @@
 pub use crate::meta_properties::Meta;
 
 use crate::meta_properties::{self, FROM_QUORUM, MetaError};
-#[allow(deprecated)]
-pub use crate::released::formats::*;
 use crate::{ServerConfig, uuid};
 use quorate_format::{
     FileFormatError, LoggedVoter, LoggedVoters, VoterListener, decode_partition_metadata,

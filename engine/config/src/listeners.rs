@@ -6,8 +6,8 @@
 
 use super::endpoints::{self, ValueFault};
 use super::keys::{self, Key};
-use super::values::ConfigValues;
-use super::{ConfigError, ServerConfig, parse_value};
+use super::values::{ConfigValues, parse_value};
+use super::{ConfigError, ServerConfig};
 use quorate_raft::{Endpoint, NodeId, VoterSet};
 use quorate_security::{ListenerSettings, Protocol};
 use quorate_wire::ListenerKind;

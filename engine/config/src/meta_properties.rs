@@ -15,7 +15,7 @@ pub const DIVERGENCE_MARKER_FILE: &str = "state-differs";
 
 use crate::uuid;
 use quorate_properties as properties;
-use quorate_properties::{PropertiesError, text_of};
+use quorate_properties::{PropertiesError, decode_properties};
 use quorate_raft::NodeId;
 use std::fs;
 use std::io::{self};
@@ -167,7 +167,10 @@ impl Meta {
     pub fn read(dir: &Path) -> Result<Option<Self>, MetaError> {
         let path = dir.join(FILE_NAME);
         match fs::read(&path) {
-            Ok(bytes) => Self::parse(&path, &text_of(&bytes)).map(Some),
+            Ok(bytes) => match decode_properties(&bytes) {
+                Ok(text) => Self::parse(&path, &text).map(Some),
+                Err(source) => Err(MetaError::Syntax { path, source }),
+            },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(MetaError::Read { path, source }),
         }

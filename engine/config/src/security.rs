@@ -7,23 +7,25 @@ pub(super) use warnings::security_warnings;
 
 use super::error::ErrorCollector;
 use super::values::ConfigValues;
-use super::{
-    AUTHORIZER_CHOICES, ConfigError, Listener, ValueFault, keys, listeners, read_log_dir,
-    read_topic_name,
-};
+use super::{ConfigError, Listener, ValueFault, keys, listeners};
 use quorate_properties::with_home;
 use quorate_raft::NodeId;
 use quorate_security::{ListenerSettings, NodeSettings};
 use quorate_wire::ListenerKind;
 use std::path::Path;
 
-pub(super) fn read_security(
+const AUTHORIZER_CHOICES: &[(&str, bool)] = &[(
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    true,
+)];
+
+/// Returns the security protocol of each listener.
+pub(super) fn read_listener_protocols(
     values: &ConfigValues,
-    node_id: NodeId,
     controllers: &[Listener],
     clients: &[Listener],
     faults: &mut ErrorCollector,
-) -> NodeSettings {
+) -> Vec<ListenerSettings> {
     let mut listeners = faults.value_or_default(listeners::resolve_protocols(
         values,
         ListenerKind::Controller,
@@ -37,7 +39,16 @@ pub(super) fn read_security(
     if !listeners.is_empty() {
         faults.ok_or_record(check_listener_keys(values, &listeners));
     }
-    let log_dir = faults.value_or_default(read_log_dir(values));
+    listeners
+}
+
+pub(super) fn read_security(
+    values: &ConfigValues,
+    node_id: NodeId,
+    listeners: Vec<ListenerSettings>,
+    log_dir: &Path,
+    faults: &mut ErrorCollector,
+) -> NodeSettings {
     let path = |key, name: &str| match values.explicit_entry(key) {
         Some(given) => with_home(Path::new(&given.value)),
         None => log_dir.join(name),
@@ -71,6 +82,18 @@ pub(super) fn read_security(
         allows_without_rule: faults.value_or_default(values.bool_value(&keys::ALLOW_EVERYONE)),
         takes_plain_peers: faults.value_or_default(values.bool_value(&keys::PLAINTEXT_PEERS)),
     }
+}
+
+/// Reads the topic name and validates it by Kafka's rules
+/// (`org.apache.kafka.common.internals.Topic`), which also prevent path traversal.
+fn read_topic_name(values: &ConfigValues) -> Result<String, ConfigError> {
+    let name = values.string_value(&keys::TOPIC_NAME)?.unwrap_or_default();
+    let legal = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
+    let valid = (1..=249).contains(&name.len()) && name.bytes().all(legal);
+    if !valid || matches!(name, "." | "..") {
+        return Err(values.invalid_value_error(&keys::TOPIC_NAME, None));
+    }
+    Ok(name.into())
 }
 
 /// Splits `listener.name.NAME.KEY` into `(NAME, KEY)`.

@@ -1,10 +1,9 @@
 //! Layered configuration: a file, overridden by settings from the application, the command line or
 //! the environment. Error messages name the source of the offending setting.
 
-use crate::{ServerConfig, host_name, keys, values, variables};
-use quorate_properties::{Property, entries, text_of};
+use crate::{ServerConfig, host_name, keys, read_config_file, reader, values, variables};
+use quorate_properties::{Property, entries};
 use std::ffi::OsString;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The first synthetic line number for settings that do not come from the file.
@@ -123,7 +122,7 @@ impl Sources {
                 let value = one.value.clone();
                 Ok(Property { key, value, line })
             });
-        match ServerConfig::from_properties(self.path(), of_file.chain(others), &host_name()) {
+        match reader::read_config(self.path(), of_file.chain(others), &host_name()) {
             Ok((config, warnings)) => {
                 let warnings = warnings
                     .into_iter()
@@ -142,12 +141,7 @@ impl Sources {
         let Some(path) = &self.file else {
             return Ok(String::new());
         };
-        fs::read(path)
-            .map(|bytes| text_of(&bytes))
-            .map_err(|error| {
-                let path = path.display();
-                format!("cannot read the configuration file {path}: {error}")
-            })
+        read_config_file(path).map_err(|error| error.to_string())
     }
 
     /// Replaces the synthetic line numbers in a message with the names of the settings' sources.
@@ -170,6 +164,7 @@ impl Sources {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     const FILE: &str = "node.id=1\nprocess.roles=controller\nquorum.voters=1@a:9093\n\
                         listeners=CONTROLLER://a:9093\ncontroller.listener.names=CONTROLLER\n\

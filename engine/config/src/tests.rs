@@ -378,8 +378,8 @@ fn progress_timeout_follows_the_fetch_timeout_unless_it_is_set() {
     );
 }
 
-/// Covers the encodings that editors produce: byte-order marks, Latin-1, UTF-16 and CRLF line
-/// endings.
+/// Covers the encodings that editors produce: byte-order marks, a comment in Latin-1, UTF-16 and
+/// CRLF line endings.
 #[test]
 fn config_file_parses_regardless_of_encoding_and_line_endings() {
     let dir = tempfile::tempdir().unwrap();
@@ -392,6 +392,68 @@ fn config_file_parses_regardless_of_encoding_and_line_endings() {
         fs::write(&path, bytes).unwrap();
         assert_eq!(ServerConfig::from_file(&path).unwrap().node_id, 1);
     }
+}
+
+#[test]
+fn value_in_latin1_is_refused_with_its_place_and_is_not_printed() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let bytes = [MINIMAL.as_bytes(), b"ssl.key.password=s\xe9same\n"].concat();
+    fs::write(&file, bytes).unwrap();
+    let message = message(ServerConfig::from_file(file.path()));
+    let place = format!("{}:7: ", file.path().display());
+    assert!(message.starts_with(&place), "{message}");
+    assert!(message.ends_with("Save the file as UTF-8"), "{message}");
+    assert!(!message.contains("same"), "{message}");
+}
+
+#[test]
+fn switches_and_names_reach_their_fields() {
+    let switches = |config: &ServerConfig| {
+        [
+            config.allows_any_file_system,
+            config.bootstrap_needs_all_voters,
+            config.skips_bootstrap_wait,
+            config.is_scratch_quorum,
+            !config.is_fetch_timeout_adaptive,
+            !config.prefers_fastest_leader,
+            config.is_segment_size_explicit,
+            config.pins_cpus_automatically,
+            config.is_connections_max_explicit,
+            config.is_admin_listener_explicit,
+            config.controller_connections_max == Some(7),
+            config.quorum_name.as_deref() == Some("orders"),
+            config.rack.as_deref() == Some("east"),
+        ]
+    };
+    let lines = [
+        "log.dirs.any.file.system=TRUE",
+        "quorum.founding=all",
+        "internal.quorum.new.addresses=true",
+        "internal.quorum.scratch=true",
+        "quorum.fetch.timeout.ms=2000",
+        "quorum.leader.prefer.fastest=false",
+        "internal.metadata.log.segment.bytes=65536",
+        "quorate.pin.cpus=auto",
+        "quorate.connections.max=4000",
+        "admin.listener=127.0.0.1:9644",
+        "quorate.controller.connections.max=7",
+        "quorum.name=orders ",
+        "broker.rack=east",
+    ];
+    for (index, line) in lines.into_iter().enumerate() {
+        let expected = std::array::from_fn(|other| other == index);
+        assert_eq!(switches(&with(line).unwrap()), expected, "{line}");
+    }
+    assert!(message(with("quorum.leader.prefer.fastest=no")).contains("true or false"));
+}
+
+#[test]
+fn invalid_limit_is_not_also_reported_as_too_small() {
+    let error = with("log.tail.bytes=much").unwrap_err();
+    assert!(
+        matches!(error, ConfigError::InvalidValue { fault: None, .. }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -438,7 +500,7 @@ fn segment_size_above_one_gib_is_reduced_with_a_warning() {
     let key = "metadata.log.segment.bytes";
     let read = |line: String| {
         let text = format!("{MINIMAL}{line}\n");
-        ServerConfig::from_properties(
+        reader::read_config(
             Path::new("server.properties"),
             entries(&text),
             "host.example",

@@ -1,7 +1,7 @@
 //! Typed access to the properties of a configuration file.
 //!
 //! Aliases are resolved and unknown keys are rejected here. Checks that involve several keys belong
-//! to [`super::ServerConfig`].
+//! to `reader`.
 
 use super::error::{ErrorCollector, literal_syntax_hint};
 use super::keys::{self, Absent, Key, Kind};
@@ -94,6 +94,16 @@ fn check_aliases_agree(
         first: Box::new(earlier.clone()),
         second: Box::new(property),
     })
+}
+
+/// Parses the value of `key` with `parse`, adding the key and line number to any error.
+pub(super) fn parse_value<T>(
+    values: &ConfigValues,
+    key: &'static Key,
+    parse: impl FnOnce(&str) -> Result<T, ValueFault>,
+) -> Result<Option<T>, ConfigError> {
+    let parse = |text| parse(text).map_err(|fault| values.invalid_value_error(key, Some(fault)));
+    values.string_value(key)?.map(parse).transpose()
 }
 
 impl ConfigValues {

@@ -5,6 +5,7 @@ use quorate_engine::tls_parts::{
     FileReader, ReloadSchedule, certified_key, expiry_warnings, parse_certificates_lenient,
     parse_private_key, server_chain_verifier,
 };
+use quorate_properties::decode_pem;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -36,21 +37,18 @@ pub struct Files {
 }
 
 pub fn read(path: &str) -> Result<Vec<u8>, String> {
-    let bytes = fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))?;
-    Ok(bytes
-        .strip_prefix("\u{feff}".as_bytes())
-        .unwrap_or(&bytes)
-        .to_vec())
+    fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))
 }
 
-fn read_text_file(path: &str) -> Result<String, String> {
-    FileReader::default()
-        .text(Path::new(path))
-        .map_err(|error| error.to_string())
+/// Returns the text of a PEM file.
+pub fn read_pem(path: &str) -> Result<String, String> {
+    let bytes = FileReader::default().bytes(Path::new(path));
+    decode_pem(&bytes.map_err(|error| error.to_string())?)
+        .map_err(|error| format!("{path}:{}: {error}", error.line()))
 }
 
 fn load_certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    parse_certificates_lenient(&read_text_file(path)?)
+    parse_certificates_lenient(&read_pem(path)?)
         .ok()
         .filter(|all| !all.is_empty())
         .ok_or_else(|| format!("{path} has no complete certificate in PEM format"))
@@ -61,7 +59,7 @@ impl Files {
         &self,
         chain: Vec<CertificateDer<'static>>,
     ) -> Result<Arc<CertifiedKey>, String> {
-        let key = parse_private_key(&read_text_file(&self.key)?, None)
+        let key = parse_private_key(&read_pem(&self.key)?, None)
             .map_err(|_| format!("{} has no unencrypted private key in PEM format", self.key))?;
         certified_key(chain, key)
             .map_err(|error| format!("cannot use {} with {}: {error}", self.cert, self.key))

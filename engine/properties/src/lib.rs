@@ -9,11 +9,15 @@
 //!
 //! There are two deliberate differences from Java. The text is UTF-8, and a duplicate key is an
 //! error, because with "last one wins" an operator could read one line while the node uses another.
+//!
+//! The crate also has [`decode_text`], which decodes every kind of text file that people edit.
 #![forbid(unsafe_code)]
 
-mod normalize;
+mod home;
+mod text;
 
-pub use normalize::{text_of, with_home};
+pub use home::with_home;
+pub use text::{EncodingError, decode_pem, decode_text, with_lf_line_endings};
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -33,6 +37,9 @@ pub struct Property {
 /// A syntax error in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PropertiesError {
+    /// A key or a value cannot be decoded.
+    #[error(transparent)]
+    Encoding(#[from] EncodingError),
     /// A `\u` escape lacks four hexadecimal digits or is an unpaired surrogate.
     #[error("\\u needs four hexadecimal digits of a Unicode character")]
     BadUnicodeEscape {
@@ -62,11 +69,20 @@ impl PropertiesError {
     #[must_use]
     pub fn line(&self) -> usize {
         match self {
+            Self::Encoding(error) => error.line(),
             Self::BadUnicodeEscape { line }
             | Self::EmptyKey { line }
             | Self::DuplicateKey { line, .. } => *line,
         }
     }
+}
+
+/// Decodes the bytes of a properties file. The lines of the result end in LF.
+///
+/// # Errors
+/// Fails if a key or a value cannot be decoded.
+pub fn decode_properties(bytes: &[u8]) -> Result<String, PropertiesError> {
+    Ok(with_lf_line_endings(&decode_text(bytes, logical_lines)?))
 }
 
 /// Parses all properties in `text`, in file order.
@@ -117,7 +133,7 @@ pub fn write(comments: &[&str], entries: &[(&str, &str)]) -> String {
 /// Splits `text` into numbered logical lines, joining continuations and skipping blank lines and
 /// comments.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let text = with_lf_line_endings(text);
     let mut lines = Vec::new();
     let mut open: Option<(usize, String)> = None;
     for (index, natural) in text.split('\n').enumerate() {

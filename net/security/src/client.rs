@@ -68,7 +68,8 @@ impl ClientSecurity {
     /// Fails if the file cannot be read, a setting is invalid, or a key is misspelt.
     pub fn from_file(path: &Path) -> Result<Self, SecurityError> {
         let files = Files::default();
-        let entries = properties::parse(&files.text(path)?);
+        let entries = properties::decode_properties(&files.bytes(path)?)
+            .and_then(|text| properties::parse(&text));
         let place = path.display();
         let entries = entries
             .map_err(|error| SecurityError::new(format!("{place}:{}: {error}", error.line())))?;

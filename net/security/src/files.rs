@@ -1,7 +1,7 @@
 //! Reads certificate, user and ACL files, and remembers their contents to detect changes.
 
 use crate::SecurityError;
-use quorate_properties::{text_of, with_home};
+use quorate_properties::with_home;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,25 +31,6 @@ impl Files {
         let bytes = read_file(path);
         known.insert(path.to_owned(), bytes.clone());
         bytes
-    }
-
-    /// Returns the contents of a file as text.
-    ///
-    /// # Errors
-    /// See [`Self::bytes`].
-    pub fn text(&self, path: &Path) -> Result<String, SecurityError> {
-        self.bytes(path).map(|bytes| text_of(&bytes))
-    }
-
-    /// Returns the contents of a file as text, or `None` if the file does not exist.
-    ///
-    /// # Errors
-    /// See [`Self::bytes`].
-    pub fn text_if_any(&self, path: &Path) -> Result<Option<String>, SecurityError> {
-        match self.text(path) {
-            Err(_) if matches!(with_home(path).try_exists(), Ok(false)) => Ok(None),
-            text => text.map(Some),
-        }
     }
 
     /// Returns a snapshot of all files read so far.
@@ -93,9 +74,8 @@ mod tests {
         let none = dir.join("none");
         fs::write(&one, "1").unwrap();
         let files = Files::default();
-        assert_eq!(files.text(&one).unwrap(), "1");
-        assert!(files.text(&none).is_err());
-        assert_eq!(files.text_if_any(&none).unwrap(), None);
+        assert_eq!(files.bytes(&one).unwrap(), b"1");
+        assert!(files.bytes(&none).is_err());
         let contents = files.contents();
         assert_eq!(contents.again(), contents);
         fs::write(&one, "2").unwrap();

@@ -163,7 +163,7 @@ fn load_private_key(
         ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair,
         Ed25519KeyPair, KeyPair, RsaKeyPair,
     };
-    let der = PrivateKeyDer::from_pem_slice(&crate::tls::read(path)?)
+    let der = PrivateKeyDer::from_pem_slice(crate::tls::read_pem(path)?.as_bytes())
         .map_err(|_| format!("{path} has no unencrypted private key in PEM format"))?;
     let der = der.secret_der();
     let both = || match family {
@@ -197,7 +197,7 @@ fn load_private_key(
 
 /// Loads the raw bytes of a public key from a PEM file that contains the key or a certificate.
 fn load_public_key(path: &str) -> std::result::Result<Vec<u8>, String> {
-    let pem = crate::tls::read(path)?;
+    let pem = crate::tls::read_pem(path)?.into_bytes();
     let bits = |info: &SubjectPublicKeyInfo<'_>| info.subject_public_key.data.to_vec();
     let of_key = || {
         let der = SubjectPublicKeyInfoDer::from_pem_slice(&pem).ok()?;

@@ -121,9 +121,9 @@ impl PeerTls {
         self.certificate_files.push((files.clone(), check));
         files.load_and_watch(move |files| {
             check(files)?;
-            let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
+            let mut parts = vec![tls::read_pem(&files.cert)?, tls::read_pem(&files.key)?];
             parts.dedup();
-            fs::write(path(), parts.join(&b'\n')).map_err(|error| format!("{}: {error}", path()))
+            fs::write(path(), parts.join("\n")).map_err(|error| format!("{}: {error}", path()))
         })?;
         Ok(joined)
     }

@@ -1,11 +1,12 @@
 //! Parses the first document of a YAML file in bounded time, compatibly with Go's YAML library.
 
+use quorate_properties::{decode_text, with_lf_line_endings};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::str::Chars;
 use yaml_rust2::Yaml;
 use yaml_rust2::parser::{Event, Parser};
-use yaml_rust2::scanner::{ScanError, Scanner, TScalarStyle};
+use yaml_rust2::scanner::{ScanError, Scanner, TScalarStyle, Token, TokenType};
 
 const DEPTH_MAX: usize = 64;
 /// The maximum total size (bytes plus nodes) that alias expansion may add to a YAML document.
@@ -52,8 +53,9 @@ struct Reader<'a> {
 
 /// Parses the first YAML document, and also returns whether another one follows.
 pub fn parse_first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
-    let text = decode_text(bytes).ok_or("the file is neither UTF-8 nor UTF-16")?;
-    let text = insert_required_whitespace(text.replace("\r\n", "\n").replace('\r', "\n"));
+    let text =
+        decode_text(bytes, scalars).map_err(|error| format!("line {}: {error}", error.line()))?;
+    let text = insert_required_whitespace(with_lf_line_endings(&text));
     let mut reader = Reader {
         parser: Parser::new_from_str(&text),
         anchors: HashMap::new(),
@@ -65,14 +67,18 @@ pub fn parse_first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
     Ok((first, has_more))
 }
 
-fn decode_text(bytes: &[u8]) -> Option<String> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return String::from_utf8(bytes.to_vec()).ok(),
+/// Returns the keys and values in `text`, each with its line number.
+fn scalars(text: &str) -> Vec<(usize, String)> {
+    // The scanner would take a NUL for the end of the file, and hide it.
+    if let Some((before, _)) = text.split_once('\0') {
+        return vec![(before.split('\n').count(), "\0".to_owned())];
+    }
+    let text = insert_required_whitespace(with_lf_line_endings(text));
+    let scalar = |Token(place, token)| match token {
+        TokenType::Scalar(_, value) => Some((place.line(), value)),
+        _ => None,
     };
-    let units = rest.chunks(2).map(|pair| pair.try_into().ok().map(unit));
-    String::from_utf16(&units.collect::<Option<Vec<_>>>()?).ok()
+    Scanner::new(text.chars()).filter_map(scalar).collect()
 }
 
 /// Inserts whitespace that the YAML standard requires but Go's parser does not, preserving values

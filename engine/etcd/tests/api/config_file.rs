@@ -52,6 +52,30 @@ fn yaml_values_parse_as_they_do_in_etcd() {
 }
 
 #[test]
+fn invalid_byte_is_harmless_in_a_comment_and_refused_in_a_value() {
+    let flags = read(b"# f\xfcr\nname: a # f\xfcr", "").unwrap();
+    assert_eq!(flags.get_str("name"), "a");
+    let values: [&[u8]; 3] = [b"f\xfcr", b"'a # f\xfcr'", b"[a, f\xfcr]"];
+    for value in values {
+        let error = read([b"# one\r\nname: ", value].concat(), "")
+            .err()
+            .unwrap();
+        assert_has(
+            &error,
+            "line 2: the line has a byte that is not valid UTF-8",
+        );
+    }
+}
+
+#[test]
+fn utf16_without_a_byte_order_mark_is_refused_with_that_cause() {
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes = Vec::from_iter("# one\nname: a".encode_utf16().flat_map(to_bytes));
+        assert_has(&read(bytes, "").err().unwrap(), "UTF-16 without");
+    }
+}
+
+#[test]
 fn client_and_peer_tls_sections_set_their_respective_flags() {
     let text = "client-transport-security: &both\n  Client-Cert-Auth: on\n  allowed-cn: [a, b]\n\
                 peer-transport-security:\n  <<: *both\n  allowed-hostname: c\n  \

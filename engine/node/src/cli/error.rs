@@ -51,6 +51,9 @@ pub enum CliError {
     /// Standard input contained no password.
     #[error("standard input has no password. Pass the password as one line on standard input")]
     NoPassword,
+    /// The password on standard input could not be decoded.
+    #[error("cannot read the password from standard input: {0}")]
+    PasswordEncoding(#[from] quorate_properties::EncodingError),
     /// A request to the quorum failed.
     #[error(transparent)]
     Client(#[from] ClientError),

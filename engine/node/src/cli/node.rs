@@ -194,7 +194,7 @@ fn check_file_system(config: &ServerConfig) -> Result<(), CliError> {
             path: dir.clone(),
             source,
         })?;
-        FileSystem::check_data_dirs(config, config.allows_any_file_system())?
+        FileSystem::check_data_dirs(config, config.allows_any_file_system)?
             .warn_of_durability_risk();
     }
     Ok(())

@@ -19,6 +19,7 @@ use nodes::list_from_any_node;
 use quorate_client::Client;
 use quorate_client::access::{exactly, list_rules, list_users, listed_user};
 use quorate_format::wall_clock::unix_secs;
+use quorate_properties::decode_text;
 use quorate_security::change::user_changes_from_request;
 use quorate_security::{
     Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, Users, change_file,
@@ -218,6 +219,21 @@ pub(super) fn run_certs_command(args: &CertsArgs) -> Result<(), CliError> {
     print_lines(&lines)
 }
 
+/// Reads until a line has ended, and keeps the bytes that arrive with its end. `read_until` would
+/// cut a character of UTF-16 in half.
+fn read_past_first_line(mut input: impl BufRead) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    loop {
+        let chunk = input.fill_buf()?;
+        bytes.extend_from_slice(chunk);
+        if chunk.is_empty() || chunk.contains(&b'\n') {
+            return Ok(bytes);
+        }
+        let length = chunk.len();
+        input.consume(length);
+    }
+}
+
 /// Reads a password from one line of standard input, with echo disabled on a terminal.
 fn read_password() -> Result<String, CliError> {
     let input = io::stdin();
@@ -229,16 +245,15 @@ fn read_password() -> Result<String, CliError> {
         tcsetattr(&input, OptionalActions::Now, &hidden).map_err(io::Error::from)?;
         write!(io::stderr(), "password: ")?;
     }
-    let mut line = String::new();
-    let read = input.lock().read_line(&mut line);
+    let read = read_past_first_line(input.lock());
     if let Some(shown) = &shown {
         tcsetattr(&input, OptionalActions::Now, shown).map_err(io::Error::from)?;
         writeln!(io::stderr())?;
     }
-    read?;
-    let password = line
-        .trim_start_matches('\u{feff}')
-        .trim_end_matches(['\r', '\n']);
+    let first_line = |text: &str| text.split('\n').next().unwrap_or_default().to_owned();
+    let text = decode_text(&read?, |text| vec![(1, first_line(text))])?;
+    let line = first_line(&text);
+    let password = line.trim_end_matches('\r');
     if password.is_empty() {
         Err(CliError::NoPassword)
     } else {

@@ -3,7 +3,7 @@
 
 use super::DevError;
 use quorate_config::ServerConfig;
-use quorate_properties::text_of;
+use quorate_security::decode_access_file;
 use quorate_security::{NodeSettings, install_security_file};
 use std::collections::BTreeSet;
 use std::fs;
@@ -85,7 +85,9 @@ fn user_and_acl_paths(settings: &NodeSettings) -> [Option<&Path>; 2] {
 
 fn read(path: &Path) -> Result<Option<String>, DevError> {
     match fs::read(path) {
-        Ok(bytes) => Ok(Some(text_of(&bytes))),
+        Ok(bytes) => decode_access_file(&bytes)
+            .map(Some)
+            .map_err(|error| DevError::io("read", path)(std::io::Error::other(error))),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(DevError::io("read", path)(error)),
     }

@@ -17,7 +17,6 @@ use super::settings::{self, Setting};
 use super::{DevError, DevOptions, secure, topic};
 use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
 use quorate_config::{ServerConfig, meta_properties, uuid};
-use quorate_properties::text_of;
 use quorate_raft::{DirectoryId, Endpoint, NodeId, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{LockError, check_trial_dir, lock_dir, switch_copy_on_write_off};
 use std::collections::BTreeSet;
@@ -359,9 +358,7 @@ fn create_voter_dir(dir: &Path, id: NodeId) -> Result<(), DevError> {
 }
 
 fn read_properties(dir: &Path, id: NodeId) -> Result<String, DevError> {
-    let path = properties_path(dir, id);
-    let bytes = fs::read(&path).map_err(DevError::io("read", &path))?;
-    Ok(text_of(&bytes))
+    Ok(quorate_config::read_config_file(&properties_path(dir, id))?)
 }
 
 fn write_properties(dir: &Path, id: NodeId, text: &str) -> Result<(), DevError> {

@@ -24,7 +24,7 @@ const OFFLINE_CONFIG_FILE: &str = "commands.properties";
 /// nothing if the file system or a certificate is unsuitable, or if a port is in use.
 pub fn format_if_empty(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
     let dir = &config.log_dir;
-    let takes_any = config.allows_any_file_system();
+    let takes_any = config.allows_any_file_system;
     if Meta::read(dir).map_err(FormatError::from)?.is_some() {
         return Ok(());
     }
@@ -138,7 +138,7 @@ pub(super) fn write_offline_config(config: &ServerConfig) {
         ("controller.quorum.bootstrap.servers", &servers.join(",")),
         (
             "log.dirs.any.file.system",
-            if config.allows_any_file_system() {
+            if config.allows_any_file_system {
                 "true"
             } else {
                 ""

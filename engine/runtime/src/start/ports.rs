@@ -98,7 +98,7 @@ pub(super) fn bind_admin_listener(
     let Some(endpoint) = &config.admin_listener else {
         return Ok(Vec::new());
     };
-    let may_move = may_move && !config.is_admin_listener_explicit();
+    let may_move = may_move && !config.is_admin_listener_explicit;
     let bound = match bind_with_retries(endpoint) {
         Err(error) if may_move && error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(
@@ -119,7 +119,7 @@ pub(super) fn bind_admin_listener(
 pub(super) fn check_ports_free(config: &ServerConfig) -> Result<(), ServerError> {
     let _controllers = ListenerSockets::bind(&config.controller_listeners)?;
     let _clients = ListenerSockets::bind(&config.client_listeners)?;
-    if config.is_admin_listener_explicit() {
+    if config.is_admin_listener_explicit {
         bind_admin_listener(config, false).map(drop)
     } else {
         Ok(())

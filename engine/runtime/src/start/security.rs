@@ -18,7 +18,7 @@ pub(super) fn load_security(
     let data_dir = Some(config.log_dir.clone());
     let opened = Guard::load(config.security.clone(), problems.clone(), data_dir);
     let guard = opened.map_err(security_error(config))?;
-    if let Some(rack) = config.rack() {
+    if let Some(rack) = config.rack.as_deref() {
         guard.set_own_rack(rack);
     }
     Ok(guard)

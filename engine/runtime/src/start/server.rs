@@ -95,7 +95,7 @@ pub fn run_with_state_machine(
         directory::format_if_empty(&config, None)?;
     }
     let meta = check_formatted(&config)?;
-    let takes_any = start_mode == Purpose::Trial || config.allows_any_file_system();
+    let takes_any = start_mode == Purpose::Trial || config.allows_any_file_system;
     let file_system = FileSystem::check_data_dirs(&config, takes_any)?;
     let mut admin_state = Shared::default();
     let node_security = load_security(&config, &admin_state.problems)?;
@@ -337,5 +337,5 @@ impl Node {
 
 /// Returns whether the node starts with a backup that all voters must still agree on.
 fn is_restoring(config: &ServerConfig) -> bool {
-    config.bootstrap_needs_all_voters() && restore::has_unconfirmed_restore(&config.log_dir)
+    config.bootstrap_needs_all_voters && restore::has_unconfirmed_restore(&config.log_dir)
 }

@@ -9,7 +9,7 @@ use quorate_config::ServerConfig;
 pub(super) fn log_config_warnings(config: &ServerConfig, is_embedded: bool) {
     if !is_embedded {
         warn_if_no_client_listener(config);
-    } else if config.is_voter() && config.voters.len() > 2 && !config.bootstrap_needs_all_voters() {
+    } else if config.is_voter() && config.voters.len() > 2 && !config.bootstrap_needs_all_voters {
         tracing::warn!(
             "if a majority of the initial voters ever start with empty directories, they can \
              bootstrap a second cluster. Set quorum.founding=all on all of them to prevent that"
@@ -17,7 +17,7 @@ pub(super) fn log_config_warnings(config: &ServerConfig, is_embedded: bool) {
     }
     warn_of_plaintext_listeners(config);
     // A node that waits for all voters has its own diagnostics, and container names resolve late.
-    if !config.bootstrap_needs_all_voters() {
+    if !config.bootstrap_needs_all_voters {
         warn_of_own_address(config);
     }
     warn_if_log_world_readable(&config.log_dir, &config.topic_dir());
@@ -37,7 +37,7 @@ fn warn_if_no_client_listener(config: &ServerConfig) {
 /// unnamed).
 pub(super) fn warn_of_quorum_name_mismatch(config: &ServerConfig, stored: u64) {
     let differs = |name: &&str| stored != 0 && quorate_raft::hash_quorum_name(name) != stored;
-    if let Some(name) = config.quorum_name().filter(differs) {
+    if let Some(name) = config.quorum_name.as_deref().filter(differs) {
         tracing::warn!(
             "{} belongs to a quorum with another name than {name:?}, and the node stays in that \
              quorum. Correct the name, or use an empty directory",

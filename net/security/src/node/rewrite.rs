@@ -3,12 +3,12 @@
 
 use super::change::Change;
 use super::logged::marker::check_file_change_has_effect;
+use super::text::decode_access_file;
 use super::unswitched::missing::SecurityFileSet;
 use crate::SecurityError;
 use crate::login::users::{UserChange, Users, apply_user_changes, format_timestamp_comments};
 use crate::node::rules::{apply_rule_changes, parse_rules};
 use quorate_format::wall_clock::unix_ms;
-use quorate_properties::text_of;
 use quorate_storage::{FileDisk, replace_file};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -121,7 +121,7 @@ pub(super) fn rewrite_file(
         .map_err(failed)
         .and_then(|_lock| {
             let text = match fs::read(&place) {
-                Ok(bytes) => text_of(&bytes),
+                Ok(bytes) => decode_access_file(&bytes)?,
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
                 Err(_) if must_exist => {
                     return Err(SecurityError::new(

@@ -112,7 +112,7 @@ fn split_first_word(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Parses a line into one rule per operation.
-fn parse_rule_line(text: &str) -> Result<Vec<Rule>, String> {
+pub(super) fn parse_rule_line(text: &str) -> Result<Vec<Rule>, String> {
     let form = || "it is not allow|deny OPERATION RESOURCE HOST User:NAME".to_owned();
     let (permission, rest) = split_first_word(text).ok_or_else(form)?;
     let (operations, rest) = split_first_word(rest).ok_or_else(form)?;
@@ -154,7 +154,7 @@ fn parse_rule_line(text: &str) -> Result<Vec<Rule>, String> {
         .ok_or_else(form)
 }
 
-fn is_comment(text: &str) -> bool {
+pub(super) fn is_comment(text: &str) -> bool {
     text.trim().is_empty() || text.trim_start().starts_with('#')
 }
 

@@ -99,8 +99,9 @@ fn unreadable_certificate_message(error: impl std::fmt::Display) -> String {
 
 fn parse_revoked_serials(file: &[u8]) -> Result<BTreeSet<Vec<u8>>, String> {
     const DAMAGED: &str = "it has no complete revocation list in PEM or DER format";
-    let text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
-    let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(text).collect();
+    let text = quorate_properties::decode_pem(file).map_err(|error| error.to_string())?;
+    let lists: Result<Vec<_>, _> =
+        CertificateRevocationListDer::pem_slice_iter(text.as_bytes()).collect();
     let mut lists = lists.map_err(|_| DAMAGED)?;
     if lists.is_empty() {
         lists.push(file.into());

@@ -6,7 +6,7 @@ use super::{own_chain, pem};
 use crate::SecurityError;
 use crate::files::Files;
 use quorate_format::wall_clock::unix_ms;
-use quorate_properties::text_of;
+use quorate_properties::decode_pem;
 use rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::{TLS12, TLS13};
@@ -358,7 +358,13 @@ fn read_store_pem(
              private key",
             key("password")
         ))),
-        _ => Ok(Some((text_of(&bytes), location))),
+        _ => match decode_pem(&bytes) {
+            Ok(text) => Ok(Some((text, location))),
+            Err(error) => Err(SecurityError::new(format!(
+                "{location}:{}: {error}",
+                error.line()
+            ))),
+        },
     }
 }
 

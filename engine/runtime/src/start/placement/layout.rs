@@ -48,7 +48,7 @@ impl CpuLayout {
         let inputs = LayoutInputs {
             threading_mode: config.cores,
             client_loop_count: config.client_loops,
-            configured_cpus: (!config.pins_cpus_automatically()).then_some(&config.pin_cpus),
+            configured_cpus: (!config.pins_cpus_automatically).then_some(&config.pin_cpus),
             pinnable_cpus: pinnable_cpus(&config.pin_cpus).unwrap_or_default(),
             allowed_cpus: allowed_cpus().into_iter().flatten().collect(),
             parallelism: thread::available_parallelism().map_or(1, usize::from),

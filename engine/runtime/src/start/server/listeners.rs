@@ -46,8 +46,8 @@ impl Node {
         let config = &self.config;
         let shares = ConnectionShares::configured(
             open_files_max.saturating_sub(admin::connections_max()),
-            (config.connections_max, config.is_connections_max_explicit()),
-            config.controller_connections_max(),
+            (config.connections_max, config.is_connections_max_explicit),
+            config.controller_connections_max,
         );
         let limits = self.connection_limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
         let stop_client_loops = Arc::new(AtomicBool::new(false));

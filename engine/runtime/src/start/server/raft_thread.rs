@@ -192,11 +192,11 @@ impl Node {
             .is_secured()
             .then(|| Arc::clone(&self.node_security));
         let listed = config
-            .bootstrap_needs_all_voters()
+            .bootstrap_needs_all_voters
             .then(|| config.voters.clone());
         RaftLoop::start(parts, Some(history), guard)
             .with_bootstrap_diagnostics(listed, is_restoring(config))
             .with_listener_problem(self.listener_problem())
-            .with_speed_measurement(cpu_usage, config.prefers_fastest_leader())
+            .with_speed_measurement(cpu_usage, config.prefers_fastest_leader)
     }
 }

@@ -107,11 +107,11 @@ impl Node {
             process_identities: Some((introduction.clone(), voter_processes)),
             may_lead: !self.node_security.is_locked_out(),
             bootstrap_policy: self.bootstrap_rule(),
-            quorum_name_hash: self.config.quorum_name().map(hash_quorum_name),
-            has_never_used_addresses: self.config.skips_bootstrap_wait()
+            quorum_name_hash: self.config.quorum_name.as_deref().map(hash_quorum_name),
+            has_never_used_addresses: self.config.skips_bootstrap_wait
                 || (self.state_machine_channels.as_ref())
                     .is_some_and(|channels| channels.has_ephemeral_ports),
-            has_fast_failure_detection: self.config.is_fetch_timeout_adaptive(),
+            has_fast_failure_detection: self.config.is_fetch_timeout_adaptive,
             ..StoredState::plain(opened.election_state, log_state)
         };
         Ok((state, introduction))

@@ -56,7 +56,7 @@ impl Node {
 
     pub(super) fn bootstrap_rule(&self) -> BootstrapPolicy {
         match (
-            self.config.bootstrap_needs_all_voters(),
+            self.config.bootstrap_needs_all_voters,
             self.can_auto_format(),
         ) {
             (true, _) => BootstrapPolicy::All,
@@ -126,7 +126,7 @@ impl Node {
             observer_lag_max_ms: self.config.observer_lag_max_ms,
             problems: self.admin_state.problems.clone(),
             access_control: Some(Arc::clone(&self.node_security)),
-            is_scratch_quorum: self.config.is_scratch_quorum(),
+            is_scratch_quorum: self.config.is_scratch_quorum,
             ..ServiceOptions::with_rules(self.config.batch_rules)
         }
     }
@@ -212,7 +212,7 @@ fn fetch_max_wait_ms(config: &ServerConfig) -> i32 {
 /// volume or log size limit.
 fn segment_bytes(config: &ServerConfig) -> u64 {
     let volume = rustix::fs::statvfs(&config.log_dir).ok();
-    let volume = volume.filter(|_| !config.is_segment_size_explicit());
+    let volume = volume.filter(|_| !config.is_segment_size_explicit);
     let half = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize) / 2);
     let bytes = segment_bytes_for_quota(half, config.segment_bytes);
     segment_bytes_for_quota(config.log_bytes_max, bytes)
