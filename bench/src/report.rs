@@ -23,7 +23,6 @@ mod storage;
 use crate::commands::local_quorum::failover::defect::Defect;
 use crate::measure::Outcome;
 use crate::measure::rounds::RoundResults;
-use crate::systems::quorate::{FLUSH_METHOD_ENV, flush_method};
 use origin::Provenance;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -337,9 +336,7 @@ impl Report<'_> {
 
     /// Runs a [`Self::subcommand`], and parses its output.
     fn run_json<T: DeserializeOwned>(&self, line: &str, flags: &[String]) -> Outcome<T> {
-        let mut command = self.subcommand(line, flags)?;
-        command.env(FLUSH_METHOD_ENV, flush_method(&self.arguments.dir)?);
-        let output = command.output()?;
+        let output = self.subcommand(line, flags)?.output()?;
         if !output.status.success() {
             return Err(format!("{line} failed: {}", output.status).into());
         }

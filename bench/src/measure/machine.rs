@@ -3,7 +3,7 @@
 use super::Outcome;
 use super::meter::parse_field;
 use quorate_ring::{Engine, Ring, RingConfig};
-use quorate_runtime::start::flush_probe::device_of;
+use quorate_runtime::machine::write_cache::device_number;
 use quorate_storage::check_data_dir;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::fs;
@@ -36,7 +36,7 @@ pub(crate) fn raise_open_files_limit() -> Outcome<()> {
 
 /// Describes the CPU, memory and kernel, and the disk that holds `dir`.
 pub(crate) fn describe(dir: &Path) -> Outcome<String> {
-    let device = device_of(dir)?;
+    let device = device_number(dir)?;
     let queue = |name: &str| {
         let path = format!("/sys/dev/block/{device}/queue/{name}");
         // A partition has the queue of its disk.

@@ -1,7 +1,7 @@
 //! Measures the CPU, memory and disk usage of a run, from `/proc` and `/sys`.
 
 use super::Outcome;
-use quorate_runtime::start::flush_probe::device_of;
+use quorate_runtime::machine::write_cache::device_number;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Sub;
@@ -42,7 +42,7 @@ pub(crate) struct Usage {
 
 impl Meter {
     pub(crate) fn new(server_pids: Vec<u32>, directory: &Path) -> Outcome<Meter> {
-        let device = PathBuf::from("/sys/dev/block").join(device_of(directory)?);
+        let device = PathBuf::from("/sys/dev/block").join(device_number(directory)?);
         if !device.exists() {
             let dir = directory.display();
             return Err(format!("{dir} is on no block device. Use ext4 or XFS").into());

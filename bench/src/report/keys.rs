@@ -75,7 +75,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     table::write_rows(&report.file_path("index", "csv"), &index)?;
     let origin = Provenance {
         others: rival_versions(&arguments.peers_dir).join(", "),
-        flush_method: flush_method(&arguments.dir)?.to_owned(),
+        flush_method: flush_method(),
         ..Provenance::now(report, "keys")?
     };
     let command = cargo_command(&format!(

@@ -20,7 +20,7 @@ pub(super) struct Provenance {
     pub(super) commit: String,
     /// Versions of other systems that took part.
     pub(super) others: String,
-    /// `log.flush.method` that `quorate format` chose; empty where it does not matter.
+    /// `log.flush.method` that `quorate format` stored; empty where it does not matter.
     pub(super) flush_method: String,
     pub(super) machine: String,
 }
@@ -80,7 +80,7 @@ impl fmt::Display for Provenance {
         write!(f, ". Machine: {}.", self.machine)?;
         if !self.flush_method.is_empty() {
             let method = &self.flush_method;
-            write!(f, " `quorate format` chose `log.flush.method={method}`.")?;
+            write!(f, " `quorate format` stored `log.flush.method={method}`.")?;
         }
         Ok(())
     }

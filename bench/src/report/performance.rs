@@ -282,7 +282,7 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
 /// Records when and where `part` was measured.
 fn save_provenance(report: &Report<'_>, origins: &mut Vec<Provenance>, part: &str) -> Outcome<()> {
     let mut origin = Provenance::now(report, part)?;
-    flush_method(&report.arguments.dir)?.clone_into(&mut origin.flush_method);
+    origin.flush_method = flush_method();
     origin.others = installed_versions(&report.arguments.peers_dir);
     origin.save(report, origins)
 }

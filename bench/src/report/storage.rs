@@ -6,14 +6,8 @@ use crate::commands::own_hosts::flame;
 use crate::commands::storage::log::rolls::RollLatencies;
 use crate::commands::storage::{log, open};
 use crate::measure::Outcome;
-use crate::measure::machine::io_engine;
 use crate::measure::table::{self, decimal};
-use quorate_runtime::start::flush_probe::{self, Choice};
 use serde_json::json;
-use std::time::Duration;
-
-/// The duration of the flush method comparison, which runs once with idle and once with busy CPUs.
-const FLUSH_PROBE_DURATION: Duration = Duration::from_secs(8);
 
 const INTRODUCTION: &str = "\
 # Storage engine
@@ -36,7 +30,6 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let dir = &report.arguments.dir;
     let line = format!("log --cpu 0 --overlap 10 --rolls 20 --pairs {pairs}");
     let log: log::Report = report.run_json(&line, &[])?;
-    let methods = flush_probe::probe(dir, io_engine(), FLUSH_PROBE_DURATION)?;
     let open = report.measure("open")?;
     let drawn = flame::profile_subcommand(
         &report.file_path("flame", "svg"),
@@ -59,9 +52,8 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     );
     text += &segment_rolls_section(log.rolls.as_ref().ok_or("no roll was measured")?);
     text += &overlap_section(&log);
-    text += &flush_methods_section(&methods);
     text += &log_open_section(&open);
-    let figures = json!({"log": log, "flush_methods": methods, "open": open});
+    let figures = json!({"log": log, "open": open});
     text += &report.save_and_link_figures(&figures)?;
     if report.file_path("flame", "svg").exists() {
         text += &format!(
@@ -134,26 +126,6 @@ fn overlap_section(log: &log::Report) -> String {
             ("commit us", decimal(row.overlapped_commit_us, 1)),
         ]
     });
-    text
-}
-
-fn flush_methods_section(methods: &Choice) -> String {
-    let mut text = format!(
-        "\n## Flush methods\n\nThe engine writes groups of one record. `quorate format` compares \
-         the methods of `log.flush.method` in the same way, for a shorter time, and would choose \
-         `{}` here. In the busy columns a thread spins on every CPU.\n\n",
-        methods.method
-    );
-    text += &table::header(&["method", "idle p50 us", "p99 us", "busy p50 us", "p99 us"]);
-    for row in &methods.rows {
-        text += &table::format_row(&[
-            row.method.clone(),
-            row.idle_p50_us.to_string(),
-            row.idle_p99_us.to_string(),
-            row.busy_p50_us.to_string(),
-            row.busy_p99_us.to_string(),
-        ]);
-    }
     text
 }
 

@@ -1,6 +1,6 @@
 //! Starts Quorate on this machine, as a [`Setup`] describes it.
 //!
-//! By default, a [`Quorum`] is formatted with a known flush method, which every release supports.
+//! By default, a [`Quorum`] is formatted with a fixed flush method.
 //! With [`Setup::like_production`], it runs what a user gets from `quorate start`, with the same
 //! command lines that `hosts` sends to other machines. Both can inject faults such as kills and
 //! partitions.
@@ -11,13 +11,11 @@ use super::scratch::{ScratchDir, scratch_dir};
 use super::site::{Site, delayed_address};
 use crate::clients::leader::{self, Leader};
 use crate::clients::{TOPIC, load};
-use crate::measure::machine::io_engine;
 use crate::measure::meter::bytes_written;
 use crate::measure::tasks::retry;
 use crate::measure::{Outcome, Plan};
 use quorate::dev::certs::Authority;
 use quorate_format::wall_clock::unix_secs;
-use quorate_runtime::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, poll_until};
 use rustix::process::{Pid, Signal};
@@ -25,7 +23,6 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
@@ -50,8 +47,8 @@ const STABLE_PERIOD: Duration = Duration::from_millis(300);
 /// The maximum time to wait for a signalled voter to exit, allowing for a slow disk.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The environment variable that presets the result of [`flush_method`], skipping the disk probe.
-pub(crate) const FLUSH_METHOD_ENV: &str = "QUORATE_BENCH_FLUSH_METHOD";
+/// The environment variable that overrides the result of [`flush_method`].
+const FLUSH_METHOD_ENV: &str = "QUORATE_BENCH_FLUSH_METHOD";
 
 /// The options for starting a benchmark quorum.
 #[derive(Clone, Debug, Default)]
@@ -135,10 +132,7 @@ impl Setup {
                 .prepare(|command| _ = command.env_clear())
                 .configure();
         }
-        match self.site.volumes.first() {
-            None => voters.flush_method(flush_method(directory)?).format(),
-            Some(volume) => voters.flush_method(&best_flush_method(volume)?).format(),
-        }
+        voters.flush_method(&flush_method()).format()
     }
 }
 
@@ -482,22 +476,10 @@ fn add_tls_listeners(voters: &mut Voters, directory: &Path) -> Outcome<()> {
     Ok(())
 }
 
-/// Returns the flush method that `quorate format` would choose for `dir`. The disk is probed once
-/// per process, and reports pass the result to their subprocesses in [`FLUSH_METHOD_ENV`].
-pub(crate) fn flush_method(dir: &Path) -> Outcome<&'static str> {
-    static CHOSEN: OnceLock<String> = OnceLock::new();
-    if let Some(chosen) = CHOSEN.get() {
-        return Ok(chosen);
-    }
-    let method = match env::var(FLUSH_METHOD_ENV) {
-        Ok(method) => method,
-        Err(_) => best_flush_method(dir)?,
-    };
-    Ok(CHOSEN.get_or_init(|| method))
-}
-
-fn best_flush_method(dir: &Path) -> Outcome<String> {
-    Ok(probe(scratch_dir(dir)?.path(), io_engine(), MEASURED)?.method)
+/// Returns the flush method of formatted voters. It is fixed, so that all rounds of a measurement
+/// use the same one.
+pub(crate) fn flush_method() -> String {
+    env::var(FLUSH_METHOD_ENV).unwrap_or_else(|_| "parallel".to_owned())
 }
 
 impl Cluster for Quorum {

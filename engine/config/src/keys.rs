@@ -465,7 +465,7 @@ keys! {
         "How the node makes a group of appends durable. `parallel` issues concurrent writes and \
          then an fdatasync, and `linked` is an alias for it. `dsync` uses synchronous writes. \
          `thread` uses blocking system calls on a thread. `auto` uses the method that `quorate \
-         format` measured as best on this disk and stored in the file `flush-method`. Without that \
+         format --flush-method` stored for this disk in the file `flush-method`. Without that \
          file, the node starts with `parallel` and compares the methods on its own writes.";
     UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", byte_range(MIB, 1024 * MIB), Value("16777216"),
         "The backpressure limit: a leader stops reading client requests while more than this \

@@ -12,4 +12,4 @@ pub mod own_address;
 #[cfg(test)]
 mod recorded_sysfs;
 pub(crate) mod topology;
-pub(crate) mod write_cache;
+pub mod write_cache;

@@ -2,7 +2,7 @@
 
 pub mod directory;
 pub mod error;
-pub mod flush_probe;
+pub mod flush_method;
 mod next_start;
 mod old_address;
 mod opened;

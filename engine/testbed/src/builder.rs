@@ -31,8 +31,7 @@ pub struct Layout<'a> {
     pub network: Option<Network>,
     /// Additional `KEY=VALUE` settings for every voter.
     pub settings: &'a [String],
-    /// The flush method passed to `quorate format`. `None` selects `parallel`, because measuring
-    /// the methods with `auto` takes two seconds per voter.
+    /// The flush method passed to `quorate format`. `None` selects `parallel`.
     pub flush_method: Option<&'a str>,
 }
 
@@ -154,8 +153,7 @@ impl VotersBuilder {
         self
     }
 
-    /// Sets the value of `quorate format --flush-method`. Defaults to `parallel`, because `auto`
-    /// spends two seconds on measurements.
+    /// Sets the value of `quorate format --flush-method`. Defaults to `parallel`.
     #[must_use]
     pub fn flush_method(mut self, name: &str) -> Self {
         name.clone_into(&mut self.flush_method);

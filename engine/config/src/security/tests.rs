@@ -1,6 +1,5 @@
 //! Tests that ineffective security settings produce an error or a warning.
 
-use crate::ServerConfig;
 use quorate_properties::entries;
 use std::path::Path;
 
@@ -9,8 +8,7 @@ const NODE: &str = "node.id=1\nprocess.roles=controller\ncontroller.listener.nam
 const MAP: &str = "listener.security.protocol.map";
 
 fn warnings(lines: &str) -> Result<Vec<String>, String> {
-    let read =
-        ServerConfig::from_properties(Path::new("a"), entries(&format!("{NODE}{lines}")), "a");
+    let read = crate::reader::read_config(Path::new("a"), entries(&format!("{NODE}{lines}")), "a");
     read.map(|(_, warnings)| warnings)
         .map_err(|error| error.to_string())
 }
@@ -116,7 +114,7 @@ fn unsecured_listener_among_secured_ones_gets_a_warning() {
 #[test]
 fn listener_name_that_looks_like_a_misspelt_protocol_is_rejected() {
     let text = NODE.replace("CLIENT", "SASL_SLL");
-    let error = ServerConfig::from_properties(Path::new("a"), entries(&text), "a").unwrap_err();
+    let error = crate::reader::read_config(Path::new("a"), entries(&text), "a").unwrap_err();
     assert!(
         error
             .to_string()

@@ -3,7 +3,7 @@
 
 use super::member::{Member, random_id, with_timeout};
 use super::tokens::TokenProvider;
-use crate::api::error::{Error, Result};
+use crate::api::error::Result;
 use crate::api::messages::MemberInfo;
 use crate::state::ids::member_id;
 use crate::state::life_cycle::{MemberPhase, Membership};

@@ -14,7 +14,7 @@
 //! copies for a leader to be elected, it gives up its witness and takes part in their choice.
 
 use super::cluster::ClusterConfig;
-use super::directory::{self, FirstFlags, KeptMember, RESTORE_BACKUP_FILE};
+use super::directory::{self, FirstFlags, KeptMember};
 use super::layout::{self, ENGINE_LOG_DIR};
 use super::survey::{self, LogEnd, RecoveryChoice, RecoverySurvey};
 use super::{conversion, joining, ports, witness};

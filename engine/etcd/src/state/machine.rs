@@ -308,7 +308,7 @@ impl StateMachine for EtcdStateMachine {
         }
         let deadlines = state.lease_deadlines.as_mut().expect("this member leads");
         deadlines.record_member_contact(question.member);
-        let mut renew = |id| match state.store.leases.get(&id) {
+        let renew = |id| match state.store.leases.get(&id) {
             Some(lease) if deadlines.time_left(id).is_some() => {
                 deadlines.renew(lease);
                 lease.ttl

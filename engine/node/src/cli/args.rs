@@ -355,7 +355,7 @@ pub(super) struct FormatArgs {
     /// Succeed if the directory is already formatted for this node and this cluster
     #[arg(long, short = 'g')]
     pub ignore_formatted: bool,
-    /// Method for flushing the log. Default: the best one in a benchmark of under two seconds
+    /// Method for flushing the log. Default: the node compares the methods while it runs
     ///
     /// The node stores the method beside the log and uses it while log.flush.method is auto. A
     /// formatted directory keeps its method as long as it is on the same device.

@@ -8,7 +8,6 @@ use quorate_config::format::FormatError;
 use quorate_config::meta_properties::FILE_NAME;
 use quorate_format::{BATCH_BYTES_MAX, BatchError};
 use quorate_raft::{Endpoint, NodeId, Offset};
-use quorate_runtime::start::flush_probe::ProbeError;
 use quorate_runtime::start::server::ServerError;
 use quorate_security::SecurityError;
 use quorate_storage::{
@@ -27,9 +26,6 @@ pub enum CliError {
     /// The data directory could not be formatted, or its identity is invalid.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// Measuring the flush methods or storing the result failed.
-    #[error(transparent)]
-    FlushProbe(#[from] ProbeError),
     /// The data directory's file system is unsuitable for a log.
     #[error(transparent)]
     DataDir(#[from] DataDirError),

@@ -16,9 +16,8 @@ use quorate_config::{ServerConfig, meta_properties, uuid};
 use quorate_format::wall_clock::unix_secs;
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_runtime::machine::file_system::FileSystem;
-use quorate_runtime::machine::{io_engine, mount};
-use quorate_runtime::start::flush_probe;
-use quorate_runtime::start::flush_probe::Choice;
+use quorate_runtime::machine::mount;
+use quorate_runtime::start::flush_method;
 use quorate_runtime::start::server::Purpose;
 use quorate_security::{BackupAccessSummary, prepare_restore, require_acl_file};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
@@ -116,7 +115,10 @@ pub(super) fn format_data_dir(args: &FormatArgs) -> Result<(), CliError> {
             )?;
         }
     }
-    choose_flush_method(&config, args.flush_method.as_deref(), &mut out)?;
+    if let Some(method) = &args.flush_method {
+        store_flush_method(&config, method)?;
+        out.write_line(format_args!("stored: log.flush.method=auto uses {method}"))?;
+    }
     Ok(out.flush()?)
 }
 
@@ -140,48 +142,12 @@ fn restore_summary(backup: &Path, offset_gap: Option<i64>) -> Result<String, Cli
     ))
 }
 
-/// Stores the log's flush method. Uses the requested method if there is one, and otherwise measures
-/// the device unless a result for it is already stored.
-fn choose_flush_method(
-    config: &ServerConfig,
-    requested: Option<&str>,
-    out: &mut Output,
-) -> Result<(), CliError> {
-    let dir = &config.log_dir;
-    // The log directory may be on a different disk than the data directory.
-    let log_dir = config.topic_dir();
-    let device = flush_probe::device_of(&log_dir)?;
-    let choice = match requested {
-        Some(method) => Choice {
-            method: method.into(),
-            device,
-            rows: Vec::new(),
-        },
-        None => {
-            let is_known = |choice: &Choice| choice.device == device;
-            if flush_probe::read(dir).is_ok_and(|found| found.as_ref().is_some_and(is_known)) {
-                return Ok(());
-            }
-            let engine = match io_engine::choose(config.io_engine) {
-                Ok(engine) => engine,
-                Err(error) => {
-                    out.write_line(format_args!("flush methods were not measured: {error}"))?;
-                    return Ok(());
-                }
-            };
-            match flush_probe::probe(&log_dir, engine, flush_probe::MEASURED) {
-                // Not fatal: the directory is already formatted, and the default method works
-                // everywhere.
-                Err(error) if error.lacks_ring() => {
-                    out.write_line(format_args!("flush methods were not measured: {error}"))?;
-                    return Ok(());
-                }
-                probed => probed?,
-            }
-        }
-    };
-    flush_probe::write(dir, &choice)?;
-    Ok(out.write_line(choice)?)
+fn store_flush_method(config: &ServerConfig, method: &str) -> Result<(), FormatError> {
+    flush_method::store(config, method).map_err(|source| FormatError::Io {
+        operation: "write",
+        path: config.log_dir.join(flush_method::FILE_NAME),
+        source,
+    })
 }
 
 /// Checks that the file system is suitable before a new data directory is formatted. An already

@@ -30,7 +30,7 @@ pub fn assert_refused(finished: &CommandResult, words: &[&str]) {
     assert_eq!(finished.stdout, "");
 }
 
-/// Runs `quorate format` with a fixed flush method, which skips its two-second disk benchmark.
+/// Runs `quorate format` with a fixed flush method, so that the node compares none.
 pub fn format(config: &Path, more: &[&str]) -> CommandResult {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--flush-method", "parallel", "--config"]);

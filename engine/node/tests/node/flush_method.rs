@@ -1,4 +1,4 @@
-//! Tests that `quorate format` benchmarks the flush methods, and that the node uses the chosen one.
+//! Tests that a node uses the configured or stored flush method, and otherwise chooses one.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -8,7 +8,7 @@ use crate::common::{
 };
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::Voters;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -20,44 +20,30 @@ fn format(config: &Path, more: &[&str]) -> CommandResult {
 }
 
 #[test]
-fn format_probes_flush_methods_once_per_device_and_stores_the_results() -> TestResult {
+fn format_stores_a_flush_method_only_when_one_is_named() -> TestResult {
     let voter = fixed_voter().configure()?;
     let config = voter.config(1);
-    let data_dir = voter.data_dir(1);
-    let said = format(config, &[]).expect_success();
-    let stored = fs::read(data_dir.join("flush-method"))?;
-    let choice: Value = serde_json::from_slice(&stored).expect("JSON");
-    for method in FlushMethod::DISTINCT.map(FlushMethod::name) {
-        assert!(said.lines().any(|line| line.contains(method)), "{said}");
-        let rows = choice["rows"].as_array().expect("rows");
-        let row = rows
-            .iter()
-            .find(|row| row["method"] == method)
-            .expect(method);
-        assert!(row["groups"].as_u64() >= Some(16), "{row}");
-        for time in ["idle_p50_us", "idle_p99_us", "busy_p50_us", "busy_p99_us"] {
-            assert!(row[time].as_f64() > Some(0.0), "{row}");
-        }
-    }
-    assert!(FlushMethod::from_name(choice["method"].as_str().unwrap()).is_some());
-    let names = fs::read_dir(&data_dir)?;
-    let left = names.filter(|name| {
-        let name = name.as_ref().unwrap().file_name();
-        name.to_string_lossy().contains("tmp")
-    });
-    assert_eq!(left.count(), 0, "the probe cleans up");
+    let path = voter.data_dir(1).join("flush-method");
+    format(config, &[]).expect_success();
+    assert!(!path.exists());
 
-    // A second run on the same device neither measures nor changes anything.
-    let again = format(config, &["--ignore-formatted"]).expect_success();
-    assert!(!again.contains("idle"), "{again}");
-    assert_eq!(fs::read(data_dir.join("flush-method"))?, stored);
-    // The benchmark runs again if the directory has moved to another device.
-    let moved = String::from_utf8(stored)
-        .unwrap()
-        .replace("\"device\": \"", "\"device\": \"9");
-    fs::write(data_dir.join("flush-method"), moved)?;
-    let anew = format(config, &["--ignore-formatted"]).expect_success();
-    assert!(anew.contains("idle p50"), "{anew}");
+    let said = format(config, &["--ignore-formatted", "--flush-method=dsync"]).expect_success();
+    assert!(said.contains("log.flush.method=auto uses dsync"), "{said}");
+    let stored = fs::read(&path)?;
+    format(config, &["--ignore-formatted"]).expect_success();
+    assert_eq!(fs::read(&path)?, stored);
+    Ok(())
+}
+
+#[test]
+fn node_uses_the_measured_flush_method_of_an_old_directory() -> TestResult {
+    let mut voter = fixed_voter().flush_method("thread").format()?;
+    let path = voter.data_dir(1).join("flush-method");
+    let mut stored: Value = serde_json::from_slice(&fs::read(&path)?)?;
+    stored["rows"] = json!([{"method": "thread", "groups": 100, "idle_p50_us": 1.5}]);
+    fs::write(&path, stored.to_string())?;
+    let log = log_of_run(&mut voter)?;
+    assert!(log.contains("flush_method=thread"), "{log}");
     Ok(())
 }
 

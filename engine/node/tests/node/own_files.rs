@@ -5,6 +5,7 @@ use crate::common::{
     QUORATE, TestResult, WAIT_TIMEOUT, assert_refused, fixed_voter, format, read_all, run,
     scratch_dir, voter,
 };
+use quorate_security::Users;
 use std::fs;
 use std::process::Command;
 
@@ -125,5 +126,40 @@ fn append_preserves_bom_and_crlf_and_reports_the_first_such_line() -> TestResult
         .filter_map(|one| one.value)
         .collect();
     assert_eq!(values, ["a", "b\r", "c\r", "\u{feff}d"].map(str::as_bytes));
+    Ok(())
+}
+
+#[test]
+fn password_file_is_decoded_or_refused_but_never_misread() -> TestResult {
+    let dir = scratch_dir();
+    let users = dir.path().join("users.txt");
+    let add_user = |password: &[u8]| {
+        let path = dir.path().join("password");
+        fs::write(&path, password).expect("a password file");
+        let mut command = Command::new(QUORATE);
+        command.args(["user", "add", "ann", "--file"]).arg(&users);
+        command.stdin(fs::File::open(path).expect("a password file"));
+        command.output().expect("a process")
+    };
+    let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let marked = "\u{feff}sésame\r\n";
+    for saved in [
+        "sésame".into(),
+        marked.into(),
+        utf16(marked),
+        utf16("\u{feff}sésame\n"),
+    ] {
+        assert!(add_user(&saved).status.success());
+        assert!(Users::parse(&fs::read_to_string(&users)?)?.fits("ann", "sésame"));
+        fs::remove_file(&users)?;
+    }
+    for (saved, cause) in [
+        (b"s\xe9same\n".to_vec(), "not valid UTF-8"),
+        (utf16("sesame\n"), "UTF-16 without a byte-order mark"),
+    ] {
+        let said = String::from_utf8(add_user(&saved).stderr)?;
+        assert!(said.contains(cause) && !said.contains("same"), "{said}");
+        assert!(!users.exists());
+    }
     Ok(())
 }

@@ -414,7 +414,6 @@ impl Machine {
     /// Kills the machine's servers and deletes their identity and their log.
     fn lose_disk(&mut self) {
         self.servers.clear();
-        // Keep the stored flush method, because measuring it again takes two seconds.
         let data = self.dir.join("var");
         fs::remove_file(data.join("meta.properties")).expect("an identity to lose");
         fs::remove_dir_all(data.join(format!("{TOPIC}-0"))).expect("a log to lose");

@@ -1,4 +1,4 @@
-//! A standalone log for the flush probe and benchmarks.
+//! A standalone log for benchmarks and tests.
 //!
 //! It uses the same log writer, ring and background threads as a node, but is driven by the calling
 //! thread. There is no replication and no tracking of idempotent producers.

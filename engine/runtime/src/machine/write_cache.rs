@@ -14,7 +14,10 @@ pub(crate) fn sync_writes_flush_cache(dir: &Path) -> bool {
 }
 
 /// Returns the device that holds `dir`, as `MAJOR:MINOR`.
-pub(crate) fn device_number(dir: &Path) -> io::Result<String> {
+///
+/// # Errors
+/// Fails if `dir` cannot be inspected.
+pub fn device_number(dir: &Path) -> io::Result<String> {
     let device = stat(dir)?.st_dev;
     Ok(format!("{}:{}", major(device), minor(device)))
 }

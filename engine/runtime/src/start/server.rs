@@ -28,7 +28,7 @@ use crate::start::ports::{ListenerSockets, bind_admin_listener};
 use crate::start::repair::open_and_repair;
 use crate::start::security::{load_security, security_error, start_reloader};
 use crate::start::warnings::log_config_warnings;
-use crate::start::{directory, flush_probe, restore};
+use crate::start::{directory, flush_method, restore};
 use crate::thread_group;
 use quorate_config::format::{Meta, check_formatted};
 use quorate_config::{ServerConfig, uuid};
@@ -101,7 +101,7 @@ pub fn run_with_state_machine(
     let node_security = load_security(&config, &admin_state.problems)?;
     node_security.set_unconfirmed_restore(config.security.is_secured() && is_restoring(&config));
     admin_state.guard = Some(Arc::clone(&node_security));
-    let flush_method = flush_probe::configured_or_stored_method(&config);
+    let flush_method = flush_method::configured_or_stored_method(&config);
     let locks = Arc::new([
         lock_dir(&config.log_dir)?,
         lock_log_dir(&config.topic_dir())?,
