@@ -362,7 +362,7 @@ impl Client {
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
         let mut spec = FetchSpec::new(from, max_wait_ms, max_bytes);
-        spec.filter.prefers_uncompacted = true;
+        spec.options.prefers_uncompacted = true;
         self.fetch_with_spec(spec).await
     }
 

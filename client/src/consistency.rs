@@ -78,7 +78,8 @@ mod tests {
             filter_end_offset: Offset(-1),
             is_compacted: Some(is_compacted),
             log_history_id: 1,
-            reported_age: None,
+            replica_lag: None,
+            record_age: None,
             expiry_start: None,
             committed_end: Some(CommittedEnd {
                 offset: Offset(data_end + 1),

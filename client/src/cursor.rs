@@ -61,7 +61,7 @@ impl LogCursor {
     /// Creates a cursor over all records.
     pub(crate) fn new(from: Offset) -> Self {
         let mut next_fetch = FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX);
-        next_fetch.filter.wants_committed_end = true;
+        next_fetch.options.wants_committed_end = true;
         Self {
             next_fetch,
             key_prefix: Vec::new(),
@@ -109,7 +109,7 @@ impl LogCursor {
         cursor.next_fetch.max_wait_ms = LIST_SCAN_MS_MAX;
         let filter = &mut cursor.next_fetch.filter;
         (filter.skips_replaced, filter.wanted_end) = (true, log.latest);
-        filter.requires_seen_end = true;
+        cursor.next_fetch.options.requires_seen_end = true;
         cursor.initial_log_start = Some(log.earliest);
         cursor.read_at_least_to(log.latest);
         cursor
@@ -224,7 +224,7 @@ impl LogCursor {
             }
             other => other?,
         };
-        self.replica_lag = fetched.reported_age.unwrap_or_default();
+        self.replica_lag = fetched.replica_lag.unwrap_or_default();
         if follows_keys {
             if !self.accept_key_response(&fetched)? {
                 self.is_compacted = false;
@@ -265,12 +265,12 @@ impl LogCursor {
         let fetch = &self.next_fetch;
         // A compaction hides a rollback, which the length of the log would otherwise show.
         let is_copy_in_doubt = fetch.detects_compaction
-            && fetch.filter.requires_seen_end
+            && fetch.options.requires_seen_end
             && (self.is_compacted || !self.is_consistent())
             && may_be_rolled_back(fetch, fetched);
         if has_lost_keys || is_copy_in_doubt || self.is_compacted && self.fails_on_compaction {
             // Each node cleans its log at its own time, so the leader may still have the changes.
-            if fetched.reported_age.is_some() && self.next_fetch.replica_seed.take().is_some() {
+            if fetched.replica_lag.is_some() && self.next_fetch.replica_seed.take().is_some() {
                 return Ok(false);
             }
             return Err(KeyError::ListAgain(self.position()));

@@ -5,7 +5,6 @@ use crate::sentence::debug_as_display;
 use quorate_format::FailedCondition;
 use quorate_types::ErrorCode;
 use quorate_wire::ApiKey;
-use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -199,7 +198,7 @@ impl ClientError {
 
     /// Returns whether the leader cannot tell if it has stored the batch before.
     pub(crate) fn is_unknown_producer(&self) -> bool {
-        self.error_code() == Some(UNKNOWN_PRODUCER_ID)
+        self.error_code() == Some(ErrorCode::UNKNOWN_PRODUCER_ID)
     }
 
     pub(crate) fn failed_condition(&self) -> Option<FailedCondition> {
@@ -276,7 +275,7 @@ fn truncate_to_millis(time: &Duration) -> Duration {
 fn describe_protocol_error(address: &Address, error: &OutboundError) -> String {
     match error {
         OutboundError::Negotiation { .. } => format!("{address}: {error}"),
-        _ if error.to_string().contains("belong to TLS") => format!(
+        OutboundError::Frame(frame) if frame.is_tls() => format!(
             "{address}: {error}. A command takes its security settings from --command-config"
         ),
         _ => format!(

@@ -15,7 +15,7 @@ use quorate_wire::sasl_handshake::SaslHandshakeRequest;
 use quorate_wire::template::MessageTemplate;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, DecodeError, EncodeError, ListenerKind, Name, Reader,
-    RequestHeader, ResponseHeader, Writer,
+    RequestHeader, ResponseHeader, TunneledApi, Writer,
 };
 use std::collections::VecDeque;
 
@@ -126,6 +126,8 @@ fn handshake_error(error: ErrorCode) -> String {
 struct InFlightRequest {
     correlation_id: i32,
     api: ApiKey,
+    /// The kind of the request if `api` only carries it, which its response does not show.
+    tunneled_api: Option<TunneledApi>,
     version: i16,
 }
 
@@ -394,9 +396,13 @@ impl Outbound {
         if request.api().is_user_or_acl_api() {
             self.input.raise_frame_size_limit(ACL_LIST_FRAME_BYTES_MAX);
         }
-        self.enqueue_frame(request.api(), version, correlation_id, |out| {
-            request.encode(version, out)
-        })
+        let asked = InFlightRequest {
+            correlation_id,
+            api: request.api(),
+            tunneled_api: request.tunneled_api(),
+            version,
+        };
+        self.enqueue_frame(asked, |out| request.encode(version, out))
     }
 
     /// Queues a Fetch request from a template that was encoded in `version`.
@@ -407,7 +413,13 @@ impl Outbound {
         version: i16,
         correlation_id: i32,
     ) -> Result<(), EncodeError> {
-        self.enqueue_frame(ApiKey::Fetch, version, correlation_id, |out| {
+        let asked = InFlightRequest {
+            correlation_id,
+            api: ApiKey::Fetch,
+            tunneled_api: None,
+            version,
+        };
+        self.enqueue_frame(asked, |out| {
             template.write(&[], out);
             Ok(())
         })
@@ -416,28 +428,22 @@ impl Outbound {
     #[inline]
     fn enqueue_frame(
         &mut self,
-        api: ApiKey,
-        version: i16,
-        correlation_id: i32,
+        asked: InFlightRequest,
         body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         let header = RequestHeader {
-            api_key: api.code(),
-            api_version: version,
-            correlation_id,
+            api_key: asked.api.code(),
+            api_version: asked.version,
+            correlation_id: asked.correlation_id,
             client_id: Some(std::mem::take(&mut self.client_id)),
         };
         let written = write_frame(&mut self.output, |out| {
-            header.encode(api, out)?;
+            header.encode(asked.api, out)?;
             body(out)
         });
         self.client_id = header.client_id.unwrap_or_default();
         written?;
-        self.in_flight.push_back(InFlightRequest {
-            correlation_id,
-            api,
-            version,
-        });
+        self.in_flight.push_back(asked);
         Ok(())
     }
 
@@ -449,9 +455,15 @@ impl Outbound {
     ) -> Result<i32, OutboundError> {
         last.decode_template.clear();
         let (asked, mut reader) = self.match_response(frame)?;
-        last.response
-            .decode_into(asked.api, asked.version, &mut reader)
-            .map_err(|error| asked.malformed_response_error(error))?;
+        let decoded = match asked.tunneled_api {
+            None => last
+                .response
+                .decode_into(asked.api, asked.version, &mut reader),
+            Some(tunneled) => tunneled
+                .decode_response(asked.version, &mut reader)
+                .map(|response| last.response = response),
+        };
+        decoded.map_err(|error| asked.malformed_response_error(error))?;
         last.decode_template
             .cache_response(frame, &reader, &last.response, asked.version);
         last.version = asked.version;

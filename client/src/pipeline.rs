@@ -41,7 +41,7 @@ use queue::{CallFuture, Queue};
 use quorate_types::{Epoch, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
-use quorate_wire::renewal::{RenewalRequest, RenewedKey};
+use quorate_wire::renewal::{RenewalBatch, RenewedKey};
 use reads::{ReadRequest, ReadResult, ReadWorkload};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -189,7 +189,7 @@ impl Pipelines {
         end: Offset,
     ) -> Result<FetchedRecords, KeyError> {
         let mut spec = FetchSpec::new(end, 0, 1);
-        spec.filter.age_of = offset;
+        spec.options.age_of = Some(offset);
         spec.filter.prefix = Some(key.clone());
         match self
             .read(ReadPriority::Urgent, ReadRequest::Records(spec))
@@ -243,7 +243,7 @@ impl Pipelines {
         let mut calls = Vec::new();
         for keys in split_into_requests(keys) {
             let count = keys.len();
-            let request = ReadRequest::Renewal(RenewalRequest { linger_ms, keys });
+            let request = ReadRequest::Renewal(RenewalBatch { linger_ms, keys });
             calls.push((count, self.submit_read(ReadPriority::Renewal, request)?));
         }
         let mut results = Vec::with_capacity(keys.len());

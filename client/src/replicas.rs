@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout};
 
 /// The lag at which a replica must refuse a reader. An idle observer hears from the leader twice a
 /// second, and a reader must have moved on before it counts as cut off after 3 s.
-const REPLICA_LAG_MAX_MS: i32 = 1_500;
+const REPLICA_LAG_MAX_MS: u32 = 1_500;
 
 /// The time for which a replica may wait for the records that the leader has reported to a list.
 const CATCH_UP_WAIT_MS: i32 = 500;
@@ -70,7 +70,7 @@ async fn fetch_from_best(
     spec: &FetchSpec,
 ) -> Option<(FetchedRecords, Address)> {
     let mut spec = spec.clone();
-    spec.filter.replica_lag_max_ms = REPLICA_LAG_MAX_MS;
+    spec.options.replica_lag_max_ms = Some(REPLICA_LAG_MAX_MS);
     spec.max_wait_ms = spec.max_wait_ms.max(CATCH_UP_WAIT_MS);
     let answer_timeout = connector.options().answer_timeout;
     for replica in replicas.take_due_probes(Instant::now(), answer_timeout) {
@@ -85,7 +85,7 @@ async fn fetch_from_best(
         let limit = answer_timeout.min(REPLICA_TIMEOUT);
         match fetch_at(connector, replicas, &replica, &spec, limit).await {
             Ok(fetched) => {
-                let is_leader = fetched.reported_age.is_none();
+                let is_leader = fetched.replica_lag.is_none();
                 replicas.on_served(&replica, is_leader);
                 // Only a leader can confirm that the skipped values are really replaced.
                 let is_usable = is_leader || !fetched.has_uncommitted_skips;

@@ -16,7 +16,15 @@ pub struct Search(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     since: Option<Instant>,
-    answers: Vec<(Address, String)>,
+    answers: Vec<Answer>,
+}
+
+/// The latest response or failure of one address.
+#[derive(Debug)]
+struct Answer {
+    address: Address,
+    description: String,
+    names_leader: bool,
 }
 
 impl Search {
@@ -33,8 +41,14 @@ impl Search {
         state
             .answers
             .iter()
-            .map(|(_, words)| words.clone())
+            .map(|answer| answer.description.clone())
             .collect()
+    }
+
+    /// Returns whether the latest response of some address has named a leader.
+    #[must_use]
+    pub fn is_leader_named(&self) -> bool {
+        self.lock().answers.iter().any(|answer| answer.names_leader)
     }
 
     /// Records the start of a search, unless one is already running.
@@ -44,20 +58,28 @@ impl Search {
 
     pub(crate) fn on_failure(&self, error: &ClientError) {
         if let Some(address) = error.address() {
-            self.record_response(address, error.to_string());
+            self.record(Answer {
+                address: address.clone(),
+                description: error.to_string(),
+                names_leader: false,
+            });
         }
     }
 
     /// Records that `address` reported `leader` as the leader, which may be out of date.
     pub(crate) fn on_leader_reported(&self, address: &Address, leader: &Address) {
-        self.record_response(address, format!("{address} names {leader} as the leader"));
+        self.record(Answer {
+            address: address.clone(),
+            description: format!("{address} names {leader} as the leader"),
+            names_leader: true,
+        });
     }
 
-    fn record_response(&self, address: &Address, words: String) {
-        let responses = &mut self.lock().answers;
-        match responses.iter_mut().find(|(known, _)| known == address) {
-            Some((_, latest)) => *latest = words,
-            None => responses.push((address.clone(), words)),
+    fn record(&self, answer: Answer) {
+        let answers = &mut self.lock().answers;
+        match answers.iter_mut().find(|old| old.address == answer.address) {
+            Some(old) => *old = answer,
+            None => answers.push(answer),
         }
     }
 

@@ -20,16 +20,16 @@ use quorate_wire::end_quorum_epoch::{
     PreferredCandidate,
 };
 use quorate_wire::fetch::{
-    CommittedEnd, FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter,
+    CommittedEnd, FetchOptions, FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter,
+    ReadOptions,
 };
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
-use quorate_wire::hints::EXTENDED_DEDUP_WINDOW_MARKER;
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
-use quorate_wire::renewal::{RenewalRefusal, RenewalRequest};
+use quorate_wire::renewal::{RenewalBatch, RenewalRequest, RenewalResponse};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +44,7 @@ pub(crate) struct FetchSpec {
     /// because a list never receives the values that earlier tombstones have deleted.
     pub(crate) tombstones_needed_from: Option<Offset>,
     pub(crate) filter: KeyFilter,
+    pub(crate) options: ReadOptions,
     /// Whether the reader must know if the response comes from the compacted part of the log.
     pub(crate) detects_compaction: bool,
     /// What the reader has seen of the log, if it must notice a rollback.
@@ -75,6 +76,7 @@ impl FetchSpec {
             max_bytes,
             tombstones_needed_from: None,
             filter: KeyFilter::default(),
+            options: ReadOptions::default(),
             detects_compaction: false,
             last_seen: None,
             replica_seed: None,
@@ -89,10 +91,12 @@ pub(crate) struct FetchedRecords {
     /// Whether the server has read compacted records, if that is known.
     pub(crate) is_compacted: Option<bool>,
     pub(crate) log_history_id: i64,
-    /// The age of the record that the filter has asked about, if the leader reports it. In a
-    /// replica's response, this is the time since the replica last had all committed records.
-    pub(crate) reported_age: Option<Duration>,
-    /// The offset from which TTLs count, if the filter has asked for an age and expiry is on.
+    /// The time since the responding replica last had all committed records, or `None` if the
+    /// leader has responded.
+    pub(crate) replica_lag: Option<Duration>,
+    /// The age of the record that the Fetch has asked about.
+    pub(crate) record_age: Option<Duration>,
+    /// The offset from which TTLs count, if the Fetch has asked for an age and expiry is on.
     pub(crate) expiry_start: Option<Offset>,
     /// The end of the server's committed log, if the server reports it.
     pub(crate) committed_end: Option<CommittedEnd>,
@@ -181,30 +185,28 @@ impl Session {
         self.transport.queue_request(&self.produce_request(batch))
     }
 
-    pub(crate) fn queue_renewal(&mut self, renewal: &RenewalRequest) -> Result<(), ClientError> {
+    pub(crate) fn queue_renewal(&mut self, batch: &RenewalBatch) -> Result<(), ClientError> {
         self.require_expiry_support(|| true)?;
-        let request = renewal.to_produce_request(&self.topic, self.topic_id);
-        self.transport.queue_request(&request.into())
+        let request = RenewalRequest {
+            topic: self.topic.as_str().into(),
+            topic_id: self.topic_id,
+            partition: 0,
+            batch: Some(batch.clone()),
+        };
+        self.transport.queue_request(&ApiRequest::Renewal(request))
     }
 
     /// Returns the index and the result of each key that was not renewed.
     pub(crate) fn parse_renewal_response(
         &self,
-        response: ProduceResponse,
+        response: RenewalResponse,
     ) -> Result<Vec<(usize, Renewal)>, ClientError> {
         let api = ApiKey::Produce;
+        self.check_error_code(api, response.error_code, response.error_message)?;
         let mut refusals = Vec::new();
-        // The leader may leave the partition out if it has nothing to report.
-        let topics = response.responses.into_iter();
-        for partition in topics.flat_map(|topic| topic.partition_responses) {
-            self.check_error_code(api, partition.error_code, partition.error_message)?;
-            for error in partition.record_errors {
-                let message = error.batch_index_error_message.unwrap_or_default();
-                let (index, refusal) = (usize::try_from(error.batch_index).ok())
-                    .zip(RenewalRefusal::from_message(&message))
-                    .ok_or_else(|| self.incomplete_response_error(api))?;
-                refusals.push((index, Renewal::from_refusal(refusal)));
-            }
+        for (index, refusal) in response.refused_keys {
+            let index = usize::try_from(index).map_err(|_| self.incomplete_response_error(api))?;
+            refusals.push((index, Renewal::from_refusal(refusal)));
         }
         Ok(refusals)
     }
@@ -274,11 +276,11 @@ impl Session {
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partition_responses.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
-        // A refusal has the base offset -1, or a committed one (`quorate_wire::hints`).
+        // A refusal has the base offset -1, or a committed one.
         self.committed_offset = self.committed_offset.max(partition.base_offset);
+        let has_large_window = partition.has_extended_dedup_window();
         self.check_error_code(api, partition.error_code, partition.error_message)?;
-        self.has_large_in_flight_window =
-            partition.log_append_time_ms == EXTENDED_DEDUP_WINDOW_MARKER;
+        self.has_large_in_flight_window = has_large_window;
         Ok(ProduceAck {
             base_offset: partition.base_offset,
         })
@@ -288,7 +290,7 @@ impl Session {
         self.queue_fetch(spec)?;
         let wait = Duration::from_millis(spec.max_wait_ms.max(0).unsigned_abs().into());
         let response = self.await_response(wait).await?;
-        let mut fetched = self.parse_fetch_response(response)?;
+        let mut fetched = self.parse_fetch_response(response, &spec.options)?;
         let has_advanced =
             !fetched.result.records.is_empty() || fetched.filter_end_offset > spec.from_offset;
         // A leader before release 0.7.0 must be asked. Its compacted part can only have grown.
@@ -305,7 +307,8 @@ impl Session {
             max_wait_ms,
             max_bytes,
             tombstones_needed_from,
-            mut filter,
+            filter,
+            mut options,
             last_seen,
             ..
         } = spec.clone();
@@ -313,7 +316,7 @@ impl Session {
             seen.at < self.transport.server_started_by()
                 && seen.history_id.is_none_or(|id| id == self.log_history_id)
         });
-        filter.seen_end = unverified.and_then(|seen| seen.end).unwrap_or_default();
+        options.seen_end = unverified.and_then(|seen| seen.end);
         self.require_key_api_support(|| tombstones_needed_from.is_some())?;
         let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
         let partition = FetchPartition {
@@ -321,7 +324,11 @@ impl Session {
             partition_max_bytes: max_bytes,
             tombstones_from: tombstones_needed_from
                 .map_or(Offset(-1), |needed| needed.max(from_offset)),
-            key_filter: filter,
+            options: FetchOptions {
+                key_filter: filter,
+                read: options,
+                has_readers: false,
+            },
             ..Default::default()
         };
         let topic = FetchTopic {
@@ -342,6 +349,7 @@ impl Session {
     pub(crate) fn parse_fetch_response(
         &mut self,
         response: FetchResponse,
+        asked: &ReadOptions,
     ) -> Result<FetchedRecords, ClientError> {
         let api = ApiKey::Fetch;
         self.check_error_code(api, response.error_code, None)?;
@@ -355,22 +363,19 @@ impl Session {
         });
         self.check_error_code(api, partition.error_code, advice)?;
         self.committed_offset = self.committed_offset.max(partition.high_watermark);
-        let committed_end = partition.committed_end();
-        let expiry_start = partition.expiry_start();
-        let has_uncommitted_skips = partition.has_uncommitted_skips();
+        let report = partition.consumer_report(asked);
         let result = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
             high_watermark: partition.high_watermark,
             log_start: partition.log_start_offset,
         };
-        let age_ms = u64::try_from(partition.caught_up_ms_ago).ok();
-        let compacted_end = partition.snapshot_id.end_offset;
         Ok(FetchedRecords {
-            is_compacted: (compacted_end >= Offset(0)).then_some(compacted_end > Offset(0)),
-            reported_age: age_ms.map(Duration::from_millis),
-            expiry_start,
-            committed_end,
-            has_uncommitted_skips,
+            is_compacted: report.has_read_compacted,
+            replica_lag: report.replica_lag_ms.map(Duration::from_millis),
+            record_age: report.record_age_ms.map(Duration::from_millis),
+            expiry_start: report.expiry_start,
+            committed_end: report.committed_end,
+            has_uncommitted_skips: report.has_uncommitted_skips,
             node_started_by: self.transport.server_started_by(),
             result,
             filter_end_offset: partition.next_offset,

@@ -9,7 +9,6 @@
 //! `connection_set.rs` owns the sockets and passes other requests to the event loop.
 
 mod login;
-mod quotas;
 mod slot;
 mod software;
 mod streaming;
@@ -388,7 +387,6 @@ impl Connection {
                 self.reject_unsupported_api_versions(header);
                 return Ok(false);
             }
-            Err(_) if self.try_serve_describe_quotas(header) => return Ok(false),
             Err(error) => return Err(error.into()),
         };
         header

@@ -14,9 +14,7 @@ use quorate_wire::describe_user_scram_credentials::{
     AccessStatus, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     UserName,
 };
-use quorate_wire::update_features::{
-    ACLS_IN_LOG_FEATURE, FeatureUpdate, UpdateFeaturesRequest, UpdateFeaturesResponse,
-};
+use quorate_wire::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use std::cell::Cell;
 
 /// Builds a request that asks where a node stores users and ACL rules. Older releases respond with
@@ -111,14 +109,7 @@ impl Client {
     /// Asks the leader to import its user and ACL files into the log. The files must match
     /// `checksum`.
     pub async fn import_access_files(&mut self, checksum: i64) -> Result<(), ClientError> {
-        let request = UpdateFeaturesRequest {
-            feature_updates: vec![FeatureUpdate {
-                feature: format!("{ACLS_IN_LOG_FEATURE}@{checksum}"),
-                max_version_level: 1,
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
+        let request = UpdateFeaturesRequest::for_access_import(checksum);
         at_leader!(self, |session| async {
             let call = session
                 .transport

@@ -70,7 +70,7 @@ impl HeartbeatExpiry {
             .pipelines
             .query_lock_record_age(&entry.key, offset, found.end)
             .await?
-            .reported_age
+            .record_age
         {
             // The age stands still while writes are refused, which must not cause a busy loop.
             Some(age) => (age < ttl).then(|| (ttl - age).max(interval / 4)),

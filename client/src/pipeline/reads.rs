@@ -18,8 +18,9 @@ use crate::session::{FetchSpec, FetchedRecords, Session};
 use bytes::Bytes;
 use quorate_types::Offset;
 use quorate_wire::ApiResponse;
+use quorate_wire::fetch::ReadOptions;
 use quorate_wire::get_key::GetKeyResponse;
-use quorate_wire::renewal::RenewalRequest;
+use quorate_wire::renewal::RenewalBatch;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +34,7 @@ pub(crate) enum ReadRequest {
     Key(Option<Bytes>),
     Records(FetchSpec),
     Offset(OffsetSpec),
-    Renewal(RenewalRequest),
+    Renewal(RenewalBatch),
 }
 
 pub(crate) enum ReadResult {
@@ -72,6 +73,19 @@ impl ReadWorkload {
             backoff_until: None,
             window: ReadWindow::new(deadline),
             lifo_reads_left: 0,
+        }
+    }
+
+    /// Returns the options of the oldest read in flight, which must be a Fetch. If its call has
+    /// expired, nobody needs its result, so the default options will do.
+    fn oldest_fetch_options(&self) -> ReadOptions {
+        let call = self
+            .in_flight_reads
+            .front()
+            .and_then(|sent| sent.call.as_ref());
+        match call.map(|call| &call.request) {
+            Some(ReadRequest::Records(spec)) => spec.options.clone(),
+            _ => ReadOptions::default(),
         }
     }
 
@@ -140,12 +154,12 @@ impl Workload for ReadWorkload {
                 .parse_get_key_response(response)
                 .map(ReadResult::Key),
             ApiResponse::Fetch(response) => session
-                .parse_fetch_response(response)
+                .parse_fetch_response(response, &self.oldest_fetch_options())
                 .map(ReadResult::Records),
             ApiResponse::ListOffsets(response) => session
                 .parse_list_offsets_response(response)
                 .map(ReadResult::Offset),
-            ApiResponse::Produce(response) => session
+            ApiResponse::Renewal(response) => session
                 .parse_renewal_response(response)
                 .map(ReadResult::Refusals),
             _ => unreachable!("a response has the API of its request"),

@@ -8,7 +8,6 @@ use crate::error::ClientError;
 use crate::session::Session;
 use quorate_types::Offset;
 use quorate_wire::ApiResponse;
-use quorate_wire::hints::is_committed_rejection;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::{io, iter};
@@ -91,7 +90,12 @@ impl Workload for WriteWorkload {
         let ApiResponse::Produce(response) = response else {
             unreachable!("a response has the API of its request");
         };
-        let is_logged = session.supports_dedup_floor() && is_committed_rejection(&response);
+        let mut partitions = response
+            .responses
+            .iter()
+            .flat_map(|topic| &topic.partition_responses);
+        let is_logged = session.supports_dedup_floor()
+            && partitions.any(|partition| partition.is_committed_rejection());
         let verdict = match session.parse_produce_response(response) {
             Err(error) if !error.is_definite_refusal() => return Err(error),
             verdict => verdict.map(|ack| ack.base_offset),

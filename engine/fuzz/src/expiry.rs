@@ -6,13 +6,13 @@ use crate::source::FuzzInput;
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord, TTL_HEADER, parse_ttl};
 use quorate_raft::Offset;
-use quorate_wire::Uuid;
+use quorate_wire::ApiRequest;
 use quorate_wire::describe_configs::TOPIC_RESOURCE;
 use quorate_wire::incremental_alter_configs::{
     AlteredConfig, AlteredResource, IncrementalAlterConfigsRequest,
 };
 use quorate_wire::produce::ProduceRequest;
-use quorate_wire::renewal::{RenewalRequest, RenewedKey};
+use quorate_wire::renewal::{RenewalBatch, RenewalRequest, RenewedKey};
 use std::collections::BTreeMap;
 
 /// A version of Produce that identifies topics by name.
@@ -124,27 +124,36 @@ fn renew_key(node: &mut Node, source: &mut FuzzInput<'_>) {
         key: vec![key].into(),
         offset: offset_of(node, key).unwrap_or(Offset(-1)),
     };
-    let renewal = RenewalRequest {
+    let batch = RenewalBatch {
         linger_ms: source.take_u16() as u16,
         keys: vec![renewed; usize::from(source.take_byte() % 3)],
     };
-    let request = renewal.to_produce_request(TOPIC, Uuid::default());
-    node.send_client_request(&request.into(), PRODUCE_VERSION);
+    let request = ApiRequest::Renewal(renewal_request(Some(batch)));
+    node.send_client_request(&request, PRODUCE_VERSION);
 }
 
-/// Sends arbitrary bytes as a renewal. If they decode, they must survive a round trip.
+/// Sends arbitrary bytes as the keys of a renewal. If they decode, they must survive a round trip.
 fn send_arbitrary_renewal(node: &mut Node, source: &mut FuzzInput<'_>) {
     let length = source.take_byte();
     let payload = Bytes::copy_from_slice(source.take(length.into()));
-    let request = renewal_with_payload(payload.clone());
-    if let Some(renewal) = RenewalRequest::decode(payload) {
-        assert_eq!(renewal.to_produce_request(TOPIC, Uuid::default()), request);
+    let carrier = renewal_with_payload(payload);
+    let decoded = RenewalRequest::from_carrier(&carrier).expect("it is marked as a renewal");
+    if decoded.batch.is_some() {
+        assert_eq!(decoded.to_carrier(), carrier);
     }
-    node.send_client_request(&request.into(), PRODUCE_VERSION);
+    node.send_client_request(&carrier.into(), PRODUCE_VERSION);
+}
+
+fn renewal_request(batch: Option<RenewalBatch>) -> RenewalRequest {
+    RenewalRequest {
+        topic: TOPIC.into(),
+        batch,
+        ..Default::default()
+    }
 }
 
 fn renewal_with_payload(payload: Bytes) -> ProduceRequest {
-    let mut request = RenewalRequest::default().to_produce_request(TOPIC, Uuid::default());
-    request.topic_data[0].partition_data[0].records = Some(payload);
-    request
+    let mut carrier = renewal_request(None).to_carrier();
+    carrier.topic_data[0].partition_data[0].records = Some(payload);
+    carrier
 }

@@ -17,7 +17,7 @@ pub(crate) fn choose_api(source: &mut FuzzInput<'_>) -> (ListenerKind, ApiKey, i
 }
 
 /// The APIs that were added after the corpus was created, grouped in order of addition.
-const APIS_ADDED_AFTER_CORPUS: [&[ApiKey]; 2] = [
+const APIS_ADDED_AFTER_CORPUS: [&[ApiKey]; 3] = [
     &[
         ApiKey::OffsetCommit,
         ApiKey::OffsetFetch,
@@ -47,6 +47,7 @@ const APIS_ADDED_AFTER_CORPUS: [&[ApiKey]; 2] = [
         ApiKey::OffsetDelete,
         ApiKey::DescribeTopicPartitions,
     ],
+    &[ApiKey::DescribeClientQuotas],
 ];
 
 /// The SASL APIs, which the connection handles internally.

@@ -47,7 +47,7 @@ use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
 use quorate_security::Guard;
 use quorate_wire::describe_quorum::DescribedProblem;
-use quorate_wire::problems::{Problems, describe};
+use quorate_wire::problems::{Problem, Problems, describe};
 use serde::Serialize;
 pub use status::ProblemJson;
 
@@ -286,6 +286,13 @@ impl RequestHandler {
         self.scrape_inputs(now, files).render()
     }
 
+    /// Returns the problems that this node notices.
+    fn current_problems(&self, now: Now) -> Vec<Problem> {
+        let reported = self.sources.shared.problems.current(now.instant);
+        let node_id = self.sources.facts.node_id;
+        loop_metrics::with_placement_problems(reported, &self.loop_registry, node_id)
+    }
+
     fn respond(&mut self, request: &Request) -> Response {
         match &*request.path {
             "/" => Response::new(200, CONTENT_TYPE_HTML, STATUS_PAGE_HTML),
@@ -296,12 +303,8 @@ impl RequestHandler {
             }
             "/readyz" => {
                 let now = self.refresh_status();
-                let problems = self.sources.shared.problems.current(now.instant);
-                let mut problems: Vec<_> = problems.iter().map(DescribedProblem::from).collect();
-                problems.extend(loop_metrics::cpu_pinning_problems(
-                    &self.loop_registry,
-                    self.sources.facts.node_id,
-                ));
+                let problems = self.current_problems(now);
+                let problems: Vec<_> = problems.iter().map(DescribedProblem::from).collect();
                 health_response(
                     &self.readiness_checks(now),
                     &problems,
@@ -443,16 +446,14 @@ impl RequestHandler {
             problems_of_leader = problems.unwrap_or_default();
             status::Quorum::from_status(facts, last, replicas)
         });
-        let own = self.sources.shared.problems.current(now.instant);
+        let own = self.current_problems(now);
         let lost_majority = self
             .sources
             .inquirer
             .status_details()
             .lost_majority
             .as_ref();
-        let mut problems = status::merge_problems(&own, problems_of_leader);
-        let misplaced = loop_metrics::cpu_pinning_problems(&self.loop_registry, facts.node_id);
-        problems.extend(misplaced.into_iter().map(ProblemJson::from));
+        let problems = status::merge_problems(&own, problems_of_leader);
         json_response(&status::Status {
             version: env!("CARGO_PKG_VERSION"),
             node: status::Node {

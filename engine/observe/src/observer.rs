@@ -124,7 +124,7 @@ impl Observer {
     /// Records the queueing time of a Produce request that is about to be served. Ignores other
     /// requests.
     pub fn on_request(&mut self, now: Instant, origin: Origin, request: &ApiRequest) {
-        if matches!(request, ApiRequest::Produce(request) if !request.is_renewal()) {
+        if matches!(request, ApiRequest::Produce(_)) {
             let waited = now.0.saturating_sub(origin.received.0);
             self.metrics.commits.queue.record(waited);
             let oldest = self

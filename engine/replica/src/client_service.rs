@@ -292,11 +292,9 @@ impl ClientService {
         }
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
         match request {
-            ApiRequest::Produce(request) if !request.is_renewal() => {
-                waiting.appends.handle_produce(cx, requester, request)
-            }
+            ApiRequest::Produce(request) => waiting.appends.handle_produce(cx, requester, request),
             _ if cx.is_authorization_stale(requester) => cx.close_connection(requester),
-            ApiRequest::Produce(request) => waiting.renewals.handle_renewal(cx, requester, request),
+            ApiRequest::Renewal(request) => waiting.renewals.handle_renewal(cx, requester, request),
             request if confirmations::needs_leadership_confirmation(cx, request) => {
                 waiting
                     .confirmations
@@ -508,8 +506,10 @@ fn dispatch_request(
         }
         ApiRequest::AddRaftVoter(one) => return changes.add_voter(cx, requester, &one),
         ApiRequest::RemoveRaftVoter(one) => return changes.remove_voter(cx, requester, &one),
-        ApiRequest::UpdateFeatures(one) if access_changes::is_import_request(&one) => {
-            return waiting.access.handle_import_request(cx, requester, one);
+        ApiRequest::UpdateFeatures(one) if let Some(import) = one.access_import() => {
+            return waiting
+                .access
+                .handle_import_request(cx, requester, one, import);
         }
         ApiRequest::CreateAcls(_)
         | ApiRequest::DeleteAcls(_)
@@ -557,11 +557,20 @@ fn dispatch_request(
                 ErrorCode::INVALID_REQUEST,
                 "the node has no state machine",
             ),
+        // The raft loop has already responded if the node has measurements.
+        ApiRequest::SpeedProbe(_) => requester.error_response(
+            &request,
+            ErrorCode::INVALID_REQUEST,
+            "the node does not measure its speed",
+        ),
+        // Quorate has no client quotas.
+        ApiRequest::DescribeClientQuotas(_) => ApiResponse::empty(request.api()),
         // On a node with users or ACL rules, access control has already responded.
         ApiRequest::DescribeAcls(_) | ApiRequest::DescribeUserScramCredentials(_) => {
             answer_without_security(&request)
         }
         ApiRequest::Produce(_)
+        | ApiRequest::Renewal(_)
         | ApiRequest::InitProducerId(_)
         | ApiRequest::Metadata(_)
         | ApiRequest::SaslHandshake(_)

@@ -257,14 +257,18 @@ impl Member {
         origin: Origin,
         request: &mut ApiRequest,
     ) {
-        self.replica.is_replication_only &=
-            matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
+        self.replica.is_replication_only &= matches!(
+            request,
+            ApiRequest::Produce(_) | ApiRequest::Renewal(_) | ApiRequest::Fetch(_)
+        );
         if !self.replica.is_replication_only {
             self.service.sync_access_control(now, &mut self.replica);
         }
         // After a pause or a partition another leader may exist, and reads would be stale. An
         // append needs no lease, but its commit can complete a waiting read.
-        if !matches!(request, ApiRequest::Produce(_)) || self.service.waiting_fetches() > 0 {
+        if !matches!(request, ApiRequest::Produce(_) | ApiRequest::Renewal(_))
+            || self.service.waiting_fetches() > 0
+        {
             self.service.look_who_leads(now, &self.replica);
         }
         let replica = &mut self.replica;

@@ -57,7 +57,7 @@ impl Origin {
     #[must_use]
     pub fn weight(&self, request: &ApiRequest) -> usize {
         let bytes = match request {
-            ApiRequest::Produce(_) => self.frame_bytes,
+            ApiRequest::Produce(_) | ApiRequest::Renewal(_) => self.frame_bytes,
             _ => self.frame_bytes * NON_PRODUCE_COST_PER_BYTE,
         };
         bytes + FIXED_COST_PER_REQUEST

@@ -114,7 +114,7 @@ impl ConnectionSet {
         }
         open.attach_verified_identity(inbound);
 
-        if matches!(&inbound.request, ApiRequest::Produce(request) if !request.is_renewal()) {
+        if matches!(inbound.request, ApiRequest::Produce(_)) {
             self.response_pacer
                 .on_produce(open.last_received_at, inbound.frame_bytes);
         }

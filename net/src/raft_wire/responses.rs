@@ -144,6 +144,7 @@ fn fetch_response_from_wire(
         });
     let diverging = &partition.diverging_epoch;
     let named = &partition.snapshot_id;
+    let report = partition.replica_report();
     let message = FetchResponse {
         error: partition.error_code,
         leader: LeaderInfo {
@@ -156,16 +157,16 @@ fn fetch_response_from_wire(
         diverging: (diverging.epoch.0 >= 0)
             .then_some(OffsetAndEpoch::new(diverging.end_offset, diverging.epoch)),
         records_from: None,
-        cleanup: (partition.earliest.0 >= 0).then(|| {
+        cleanup: report.cleanup.map(|cleanup| {
             CleanupProgress::new(
-                partition.earliest,
-                partition.compacted_end,
-                partition.tombstones_end,
+                cleanup.earliest,
+                cleanup.compacted_end,
+                cleanup.tombstones_end,
             )
         }),
-        lag: (partition.leader_end.0 >= 0).then_some(Lag {
-            leader_end: partition.leader_end,
-            caught_up_ms_ago: u64::try_from(partition.caught_up_ms_ago).ok(),
+        lag: report.lag.map(|lag| Lag {
+            leader_end: lag.leader_end,
+            caught_up_ms_ago: lag.caught_up_ms_ago,
         }),
         next_offset: (partition.next_offset.0 >= 0).then_some(partition.next_offset),
         // A partly set ID is passed on as an invalid snapshot ID, not treated as absent.
@@ -344,8 +345,17 @@ fn fetch_response_to_wire(
             epoch: diverging.epoch,
             end_offset: diverging.offset,
         });
-    let caught_up_ms_ago = response.lag.and_then(|lag| lag.caught_up_ms_ago);
-    let caught_up_ms_ago = caught_up_ms_ago.and_then(|ms| i64::try_from(ms).ok());
+    let report = fetch::ReplicaReport {
+        cleanup: response.cleanup.map(|cleanup| fetch::LeaderCleanup {
+            earliest: cleanup.earliest,
+            compacted_end: cleanup.compacted_end,
+            tombstones_end: cleanup.tombstones_end,
+        }),
+        lag: response.lag.map(|lag| fetch::ObserverLag {
+            leader_end: lag.leader_end,
+            caught_up_ms_ago: lag.caught_up_ms_ago,
+        }),
+    };
     let leader = &response.leader;
     let endpoint = leader
         .leader_id
@@ -358,37 +368,29 @@ fn fetch_response_to_wire(
         rack: None,
     });
     let snapshot = response.snapshot;
+    let partition = fetch::FetchPartitionResponse {
+        partition_index: 0,
+        error_code: response.error,
+        high_watermark: response.high_watermark.unwrap_or(Offset(-1)),
+        log_start_offset: response.log_start_offset,
+        diverging_epoch: diverging,
+        current_leader: LeaderIdAndEpoch {
+            leader_id: leader.leader_id.unwrap_or(-1),
+            leader_epoch: leader.epoch,
+        },
+        next_offset: response.next_offset.unwrap_or(Offset(-1)),
+        snapshot_id: snapshot.map_or_else(Default::default, |id| fetch::SnapshotId {
+            end_offset: id.offset,
+            epoch: id.epoch,
+        }),
+        records,
+        ..Default::default()
+    };
     fetch::FetchResponse {
         responses: vec![fetch::FetchTopicResponse {
             topic: identity.topic_name.clone(),
             topic_id: Uuid(identity.topic_id),
-            partitions: vec![fetch::FetchPartitionResponse {
-                partition_index: 0,
-                error_code: response.error,
-                high_watermark: response.high_watermark.unwrap_or(Offset(-1)),
-                log_start_offset: response.log_start_offset,
-                diverging_epoch: diverging,
-                current_leader: LeaderIdAndEpoch {
-                    leader_id: leader.leader_id.unwrap_or(-1),
-                    leader_epoch: leader.epoch,
-                },
-                earliest: response.cleanup.map_or(Offset(-1), |told| told.earliest),
-                compacted_end: response
-                    .cleanup
-                    .map_or(Offset(0), |told| told.compacted_end),
-                tombstones_end: response
-                    .cleanup
-                    .map_or(Offset(0), |told| told.tombstones_end),
-                leader_end: response.lag.map_or(Offset(-1), |lag| lag.leader_end),
-                caught_up_ms_ago: caught_up_ms_ago.unwrap_or(-1),
-                next_offset: response.next_offset.unwrap_or(Offset(-1)),
-                snapshot_id: snapshot.map_or_else(Default::default, |id| fetch::SnapshotId {
-                    end_offset: id.offset,
-                    epoch: id.epoch,
-                }),
-                records,
-                ..Default::default()
-            }],
+            partitions: vec![partition.with_replica_report(report)],
         }],
         node_endpoints: endpoint.into_iter().collect(),
         ..Default::default()

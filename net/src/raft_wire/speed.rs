@@ -1,12 +1,11 @@
-//! Converts the core's speed probes and reports to and from AskState messages.
+//! Converts the core's speed probes and reports to and from their wire format.
 
 use quorate_raft::{
     BURST_BYTES_MAX, BurstTest, CpuUsage, Epoch, NodeSpeed, Part, RoundTrip, SpeedProbe,
     SpeedReport,
 };
-use quorate_wire::ask_state::{AskStateRequest, AskStateResponse};
 use quorate_wire::speed_probe::{
-    ReportedRoundTrip, SPEED_PROBE_EPOCH, SpeedProbeBody, SpeedReportBody,
+    ReportedRoundTrip, SpeedProbeBody, SpeedProbeRequest, SpeedProbeResponse, SpeedReportBody,
 };
 use quorate_wire::{ApiRequest, ApiResponse};
 
@@ -32,28 +31,20 @@ pub fn speed_probe_to_wire(probe: &SpeedProbe) -> ApiRequest {
         padding_bytes: to_wire(probe.padding_bytes),
         operator_transfer_epoch: probe.operator_transfer_epoch.unwrap_or(Epoch(-1)),
     };
-    ApiRequest::AskState(AskStateRequest {
-        epoch: SPEED_PROBE_EPOCH,
-        node_id: probe.sender,
-        start: 0,
-        request: Some(body.to_bytes()),
-    })
+    let sender = probe.sender;
+    ApiRequest::SpeedProbe(SpeedProbeRequest { sender, body })
 }
 
-/// Returns the probe in `request`, or `None` if it is any other request.
+/// Decodes a probe, and limits the padding that it asks for.
 #[must_use]
-pub fn speed_probe_from_wire(request: &ApiRequest) -> Option<SpeedProbe> {
-    let ApiRequest::AskState(request) = request else {
-        return None;
-    };
-    let bytes = request.request.as_ref();
-    let body = SpeedProbeBody::from_bytes(bytes.filter(|_| request.epoch == SPEED_PROBE_EPOCH)?)?;
-    Some(SpeedProbe {
-        sender: request.node_id,
+pub fn speed_probe_from_wire(request: &SpeedProbeRequest) -> SpeedProbe {
+    let body = &request.body;
+    SpeedProbe {
+        sender: request.sender,
         is_urgent: body.is_urgent,
         padding_bytes: BURST_BYTES_MAX.min(from_wire(body.padding_bytes)),
         operator_transfer_epoch: Some(body.operator_transfer_epoch).filter(|one| *one > Epoch(0)),
-    })
+    }
 }
 
 /// Encodes the response to `probe`.
@@ -88,20 +79,20 @@ pub fn speed_report_to_wire(report: &SpeedReport, probe: &SpeedProbe) -> ApiResp
         finished_burst: finished_burst.cast_signed(),
         finished_burst_us: to_wire(finished_burst_us),
     };
-    ApiResponse::AskState(AskStateResponse {
-        response: Some(body.to_padded_bytes(probe.padding_bytes as usize)),
-        ..AskStateResponse::default()
+    ApiResponse::SpeedProbe(SpeedProbeResponse {
+        report: Some(body),
+        padding_bytes: probe.padding_bytes as usize,
+        ..SpeedProbeResponse::default()
     })
 }
 
 /// Returns the report in the response to a probe, or `None` if the peer has sent none.
 #[must_use]
 pub fn speed_report_from_wire(response: &ApiResponse) -> Option<SpeedReport> {
-    let ApiResponse::AskState(response) = response else {
+    let ApiResponse::SpeedProbe(response) = response else {
         return None;
     };
-    let bytes = response.response.as_ref();
-    let body = SpeedReportBody::from_bytes(bytes.filter(|_| response.error_code.is_none())?)?;
+    let body = response.report.as_ref()?;
     let round_trips = body.round_trips.iter().take(ROUND_TRIPS_MAX).map(|one| {
         let round_trip = RoundTrip {
             mean_us: from_wire(one.mean_us),
@@ -143,6 +134,7 @@ pub fn speed_report_from_wire(response: &ApiResponse) -> Option<SpeedReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_wire::{ApiKey, Reader, TunneledApi, Writer};
 
     const PROBE: SpeedProbe = SpeedProbe {
         sender: 3,
@@ -153,8 +145,14 @@ mod tests {
 
     #[test]
     fn probe_and_padded_report_survive_the_wire() {
-        let probe = speed_probe_to_wire(&PROBE);
-        assert_eq!(speed_probe_from_wire(&probe), Some(PROBE));
+        let mut out = Writer::new();
+        speed_probe_to_wire(&PROBE).encode(0, &mut out).unwrap();
+        let bytes = out.into_bytes().into();
+        let decoded = ApiRequest::decode(ApiKey::AskState, 0, &mut Reader::new(&bytes));
+        let Ok(ApiRequest::SpeedProbe(request)) = decoded else {
+            panic!("{decoded:?}");
+        };
+        assert_eq!(speed_probe_from_wire(&request), PROBE);
         let round_trip = RoundTrip {
             mean_us: 4,
             shortest_us: 5,
@@ -184,26 +182,13 @@ mod tests {
             is_demoted: true,
         };
         for report in [full, SpeedReport::default()] {
+            let mut out = Writer::new();
             let response = speed_report_to_wire(&report, &PROBE);
-            assert_eq!(speed_report_from_wire(&response), Some(report));
-            let ApiResponse::AskState(response) = response else {
-                panic!("{response:?}");
-            };
-            assert!(response.response.unwrap().len() > 5_000);
+            response.encode(0, &mut out).unwrap();
+            assert!(out.len() > 5_000);
+            let bytes = out.into_bytes().into();
+            let decoded = TunneledApi::SpeedProbe.decode_response(0, &mut Reader::new(&bytes));
+            assert_eq!(speed_report_from_wire(&decoded.unwrap()), Some(report));
         }
-    }
-
-    #[test]
-    fn query_of_a_state_machine_is_no_probe_and_an_error_is_no_report() {
-        let ApiRequest::AskState(mut query) = speed_probe_to_wire(&PROBE) else {
-            panic!("a probe is an AskState request");
-        };
-        query.epoch = Epoch(4);
-        assert_eq!(speed_probe_from_wire(&query.into()), None);
-        let refusal = AskStateResponse {
-            error_code: quorate_raft::ErrorCode::INVALID_REQUEST,
-            ..AskStateResponse::default()
-        };
-        assert_eq!(speed_report_from_wire(&refusal.into()), None);
     }
 }

@@ -148,10 +148,10 @@ pub fn set_request_compatibility_stamp(request: &mut ApiRequest, stamp: Option<S
     if let (Some(field), Some(stamp)) = (stamp_of!(ApiRequest, request, &mut), stamp) {
         *field = compatibility_stamp_to_wire(stamp);
     }
-    // The released `NodeStamp` cannot gain a field, and only a Fetch needs this one.
+    // Only a Fetch needs this field, and release 0.8.0 reads it from the options.
     if let (ApiRequest::Fetch(fetch), Some(stamp)) = (request, stamp) {
         for partition in fetch.topics.iter_mut().flat_map(|one| &mut one.partitions) {
-            partition.key_filter.has_readers = stamp.has_readers;
+            partition.options.has_readers = stamp.has_readers;
         }
     }
 }
@@ -171,7 +171,7 @@ pub fn request_compatibility_stamp(request: &ApiRequest) -> Option<SenderMetadat
     let mut stamp = stamp_of!(ApiRequest, request, &).and_then(compatibility_stamp_from_wire)?;
     if let ApiRequest::Fetch(fetch) = request {
         let partition = fetch.topics.first().and_then(|one| one.partitions.first());
-        stamp.has_readers = partition.is_some_and(|one| one.key_filter.has_readers);
+        stamp.has_readers = partition.is_some_and(|one| one.options.has_readers);
     }
     Some(stamp)
 }

@@ -4,5 +4,6 @@
 mod client;
 mod client_loops;
 mod connection;
+mod extensions;
 mod outbound;
 mod scripted;

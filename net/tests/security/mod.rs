@@ -456,6 +456,7 @@ fn each_unauthorized_request_gets_kafkas_error_code() {
         for (api, versions) in kind.apis() {
             let is_free = [
                 ApiKey::ApiVersions,
+                ApiKey::DescribeClientQuotas,
                 ApiKey::SaslHandshake,
                 ApiKey::SaslAuthenticate,
             ];

@@ -41,6 +41,7 @@ macro_rules! api_keys {
         $listeners:ident, $right:expr, $denied:ident $refusal:ident;)*) => {
         /// A Kafka protocol API that this crate can encode and decode.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[non_exhaustive]
         #[repr(i16)]
         pub enum ApiKey {
             $(#[$doc] $api = $key,)*

@@ -5,11 +5,16 @@
 
 pub mod refusals;
 mod senders;
+mod tunneled;
+
+pub use tunneled::TunneledApi;
 
 use crate::api_versions::{ApiVersion, SupportedFeature};
 use crate::codec::message::{decode_message, whole_message};
 use crate::codec::refusal::RequestRejection;
 use crate::messages::{self, api_table};
+use crate::renewal::{RenewalRequest, RenewalResponse};
+use crate::speed_probe::{SpeedProbeRequest, SpeedProbeResponse};
 use crate::{ApiKey, DecodeError, EncodeError, ListenerKind, Reader, RequestHeader, Writer};
 use bytes::Bytes;
 use quorate_types::ErrorCode;
@@ -92,19 +97,31 @@ macro_rules! api_enums {
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum ApiRequest {
             $(#[doc = concat!("A ", stringify!($api), " request.")] $api($request),)*
+            /// A renewal request, which is tunneled through Produce.
+            Renewal(RenewalRequest),
+            /// A speed probe request, which is tunneled through AskState.
+            SpeedProbe(SpeedProbeRequest),
         }
 
         /// A decoded response body of any supported API.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum ApiResponse {
             $(#[doc = concat!("A ", stringify!($api), " response.")] $api($response),)*
+            /// A renewal response, which is tunneled through Produce.
+            Renewal(RenewalResponse),
+            /// A speed probe response, which is tunneled through AskState.
+            SpeedProbe(SpeedProbeResponse),
         }
 
         impl ApiRequest {
-            /// Returns the API of the request.
+            /// Returns the API of the request, or the one that carries it if it is tunneled.
             #[must_use]
             pub fn api(&self) -> ApiKey {
-                match self { $(Self::$api(_) => ApiKey::$api,)* }
+                match self {
+                    $(Self::$api(_) => ApiKey::$api,)*
+                    Self::Renewal(_) => ApiKey::Produce,
+                    Self::SpeedProbe(_) => ApiKey::AskState,
+                }
             }
 
             #[allow(unreachable_code, unused_variables, clippy::needless_update)] // by the row
@@ -114,6 +131,10 @@ macro_rules! api_enums {
                     $(Self::$api(request) => {
                         ApiResponse::$api(refused!($refusal, $response, request, refusal))
                     })*
+                    Self::Renewal(request) => ApiResponse::Renewal(request.error_response(refusal)),
+                    Self::SpeedProbe(_) => ApiResponse::SpeedProbe(
+                        refused!(code_and_message, SpeedProbeResponse, self, refusal)
+                    ),
                 }
             }
 
@@ -144,13 +165,18 @@ macro_rules! api_enums {
                 version: i16,
                 reader: &mut Reader<'_>,
             ) -> Result<(), DecodeError> {
-                if self.api() != api {
+                if self.api() != api || matches!(self, Self::Renewal(_) | Self::SpeedProbe(_)) {
                     *self = Self::empty(api);
                 }
                 if api.changes_users_or_acls() {
                     reader.set_array_element_budget(USER_ACL_CHANGE_ELEMENTS_MAX);
                 }
-                match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
+                match self {
+                    $(Self::$api(body) => decode_message(body, version, reader)?,)*
+                    Self::Renewal(_) | Self::SpeedProbe(_) => unreachable!("replaced above"),
+                }
+                self.unwrap_tunneled();
+                Ok(())
             }
 
             /// Appends the encoded request body to `out`.
@@ -158,15 +184,23 @@ macro_rules! api_enums {
             /// # Errors
             /// Fails if a value cannot be represented in `version`.
             pub fn encode(&self, version: i16, out: &mut Writer) -> Result<(), EncodeError> {
-                match self { $(Self::$api(request) => request.encode(version, out),)* }
+                match self {
+                    $(Self::$api(request) => request.encode(version, out),)*
+                    Self::Renewal(request) => request.to_carrier().encode(version, out),
+                    Self::SpeedProbe(request) => request.to_carrier().encode(version, out),
+                }
             }
         }
 
         impl ApiResponse {
-            /// Returns the API of the response.
+            /// Returns the API of the response, or the one that carries it if it is tunneled.
             #[must_use]
             pub fn api(&self) -> ApiKey {
-                match self { $(Self::$api(_) => ApiKey::$api,)* }
+                match self {
+                    $(Self::$api(_) => ApiKey::$api,)*
+                    Self::Renewal(_) => ApiKey::Produce,
+                    Self::SpeedProbe(_) => ApiKey::AskState,
+                }
             }
 
             /// Creates a response for `api` with default field values.
@@ -175,7 +209,8 @@ macro_rules! api_enums {
                 match api { $(ApiKey::$api => Self::$api($response::default()),)* }
             }
 
-            /// Decodes a response body.
+            /// Decodes a response body. For a tunneled request, use
+            /// [`TunneledApi::decode_response`].
             ///
             /// # Errors
             /// Fails on malformed input or an unsupported version.
@@ -196,13 +231,16 @@ macro_rules! api_enums {
                 version: i16,
                 reader: &mut Reader<'_>,
             ) -> Result<(), DecodeError> {
-                if self.api() != api {
+                if self.api() != api || matches!(self, Self::Renewal(_) | Self::SpeedProbe(_)) {
                     *self = Self::empty(api);
                 }
                 if api.is_user_or_acl_api() {
                     reader.set_array_element_budget(USER_ACL_LIST_ELEMENTS_MAX);
                 }
-                match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
+                match self {
+                    $(Self::$api(body) => decode_message(body, version, reader),)*
+                    Self::Renewal(_) | Self::SpeedProbe(_) => unreachable!("replaced above"),
+                }
             }
 
             /// Appends the encoded response body to `out`.
@@ -210,7 +248,11 @@ macro_rules! api_enums {
             /// # Errors
             /// Fails if a value cannot be represented in `version`.
             pub fn encode(&self, version: i16, out: &mut Writer) -> Result<(), EncodeError> {
-                match self { $(Self::$api(response) => response.encode(version, out),)* }
+                match self {
+                    $(Self::$api(response) => response.encode(version, out),)*
+                    Self::Renewal(response) => response.to_carrier().encode(version, out),
+                    Self::SpeedProbe(response) => response.to_carrier().encode(version, out),
+                }
             }
         }
 
@@ -328,28 +370,12 @@ pub fn check_served(kind: ListenerKind, header: &RequestHeader) -> Result<ApiKey
     Ok(api)
 }
 
-/// Reads the body of a request. `body` is all that follows the header.
-///
-/// # Errors
-/// An API or version that `kind` does not serve, or malformed bytes.
-pub fn decode_request(
-    kind: ListenerKind,
-    header: &RequestHeader,
-    body: &Bytes,
-) -> Result<ApiRequest, RequestError> {
-    let api = check_served(kind, header)?;
-    let version = header.api_version;
-    ApiRequest::decode(api, version, &mut Reader::new(body)).map_err(|error| RequestError::Body {
-        api,
-        version,
-        error,
-    })
-}
-
 /// Builds the response to an ApiVersions request of a supported version.
 ///
 /// The error is INVALID_REQUEST if only one of the cluster ID and node ID is set (v5). The caller
 /// must check their values.
+///
+/// The list leaves out DescribeClientQuotas, which only a node with users or ACL rules advertises.
 #[must_use]
 pub fn api_versions_response(
     kind: ListenerKind,
@@ -362,8 +388,10 @@ pub fn api_versions_response(
             ..ApiVersionsResponse::default()
         };
     }
+    let apis = kind.apis().iter();
+    let apis = apis.filter(|(api, _)| *api != ApiKey::DescribeClientQuotas);
     ApiVersionsResponse {
-        api_keys: kind.apis().iter().map(to_api_version).collect(),
+        api_keys: apis.map(to_api_version).collect(),
         supported_features: supported_features(version),
         ..ApiVersionsResponse::default()
     }

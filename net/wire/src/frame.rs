@@ -22,6 +22,7 @@ pub const LARGE_FRAME_THRESHOLD_BYTES: usize = 64 << 10;
 
 /// An invalid frame length, after which the stream cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum FrameError {
     /// The frame's length prefix is negative.
     #[error("the frame has the negative length {length}")]
@@ -39,13 +40,26 @@ pub enum FrameError {
     },
 }
 
+impl FrameError {
+    /// Returns whether the supposed length is really the start of a TLS record.
+    #[must_use]
+    pub fn is_tls(&self) -> bool {
+        matches!(self, Self::TooLarge { length, .. } if is_tls_record_start(*length))
+    }
+}
+
+/// Returns whether a length prefix has the first bytes of a TLS handshake or alert.
+fn is_tls_record_start(length: usize) -> bool {
+    matches!(length >> 16, 0x1603 | 0x1503)
+}
+
 fn frame_too_large_message(length: usize, bytes_max: usize) -> String {
-    // These are the first bytes of a TLS handshake or alert.
-    match length >> 16 {
-        0x1603 | 0x1503 => "the bytes belong to TLS: the other side encrypts this connection, and \
-                            this side does not. Use the same security.protocol on both"
-            .to_owned(),
-        _ => format!("the frame has {length} bytes, but at most {bytes_max} are allowed"),
+    if is_tls_record_start(length) {
+        "the bytes belong to TLS: the other side encrypts this connection, and this side does not. \
+         Use the same security.protocol on both"
+            .to_owned()
+    } else {
+        format!("the frame has {length} bytes, but at most {bytes_max} are allowed")
     }
 }
 

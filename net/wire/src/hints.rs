@@ -5,37 +5,10 @@
 //! receive them.
 
 use crate::api_versions::{ApiVersionsRequest, ApiVersionsResponse, SupportedFeature};
-use crate::produce::ProduceResponse;
-use quorate_types::{ErrorCode, Offset};
+use quorate_types::Offset;
 
 /// The name under which Quorate's client introduces itself (KIP-511).
 pub const SOFTWARE_NAME: &str = "quorate";
-
-/// Kafka's UNKNOWN_PRODUCER_ID. For a batch with a floor
-/// (`quorate_format::set_dedup_floor_offset`), it means that the leader has not appended the batch,
-/// and cannot tell whether the log already has it. The response's base offset is then a committed
-/// offset.
-pub const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode::UNKNOWN_PRODUCER_ID;
-
-/// Returns whether a batch with a floor was refused for good, so that no attempt has stored it or
-/// will. The response's base offset is then that of the committed record of the refusal.
-#[must_use]
-pub fn is_committed_rejection(response: &ProduceResponse) -> bool {
-    let mut partitions = response
-        .responses
-        .iter()
-        .flat_map(|topic| &topic.partition_responses);
-    partitions.any(|partition| {
-        !matches!(partition.error_code, ErrorCode::NONE | UNKNOWN_PRODUCER_ID)
-            && partition.base_offset >= Offset(0)
-    })
-}
-
-/// The `log_append_time_ms` in the acknowledgement of a batch with a floor, if every voter can find
-/// the offset of a retry that is older than its producer's last five batches. The client may then
-/// have more than five in flight. Each acknowledgement repeats this hint, because a voter can be
-/// downgraded while the connection lasts.
-pub const EXTENDED_DEDUP_WINDOW_MARKER: i64 = -2;
 
 const MERGE_APPENDS_HINT_NAME: &str = "quorate.merge";
 const TTL_HINT_NAME: &str = "quorate.ttl";

@@ -27,6 +27,7 @@ mod tests;
 pub use api_key::{ApiKey, ListenerKind};
 pub use apis::{
     ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE, KRAFT_VERSIONS, QUORATE_PEER_FEATURE,
+    TunneledApi,
 };
 pub use codec::error::{DecodeError, EncodeError};
 pub use codec::field::{Few, Name};
@@ -39,6 +40,3 @@ pub use messages::common::{
     TargetError,
 };
 pub use messages::*;
-
-/// The API key of DescribeClientQuotas, which nodes serve although it has no [`ApiKey`] variant.
-pub const DESCRIBE_CLIENT_QUOTAS: i16 = 48;

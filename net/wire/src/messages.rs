@@ -8,6 +8,8 @@
 //! 4. The required permission. The authorizer adds exceptions that depend on request fields.
 //! 5. The authorization error, and where a rejection puts its error: in the top-level fields
 //!    (`code`, `code_and_message`), or as the request's `error_response` method decides (`own`).
+//!
+//! Renewals and speed probes have no row, because they have no API key (`apis/tunneled.rs`).
 
 pub mod add_raft_voter;
 pub mod alter_configs;
@@ -24,6 +26,7 @@ pub mod delete_groups;
 pub mod delete_records;
 pub mod delete_topics;
 pub mod describe_acls;
+pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_groups;
@@ -194,6 +197,11 @@ macro_rules! api_table {
             OffsetDelete = 47, offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse},
                 0..=0, NO_FLEXIBLE_VERSION, CLIENT_LISTENER,
                 topic_permission(Delete), GROUP_AUTH_ERROR code;
+            /// Lists the rate limits of users and clients.
+            DescribeClientQuotas = 48, describe_client_quotas::{
+                DescribeClientQuotasRequest, DescribeClientQuotasResponse
+            },
+                0..=0, 1, BOTH_LISTENERS, None, CLUSTER_AUTH_ERROR code_and_message;
             /// Lists SCRAM users.
             DescribeUserScramCredentials = 50, describe_user_scram_credentials::{
                 DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse

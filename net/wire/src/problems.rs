@@ -44,6 +44,8 @@ pub enum ProblemKind {
     FillingDisk,
     /// A node has different users or ACL rules.
     DifferentRights,
+    /// A pinned event loop is not confined to its CPU.
+    Placement,
 }
 
 impl ProblemKind {
@@ -56,6 +58,7 @@ impl ProblemKind {
             Self::DamagedLog => "damaged_log",
             Self::FillingDisk => "filling_disk",
             Self::DifferentRights => "different_rights",
+            Self::Placement => "placement",
         }
     }
 }

@@ -79,7 +79,7 @@ fn first_fetch(spec: &Spec, number: usize, topic_id: Uuid) -> FetchRequest {
         partition_max_bytes: FETCH_BYTES,
         ..Default::default()
     };
-    partition.key_filter.prefix = spec.has_own_prefixes.then(|| own_prefix(number).into());
+    partition.options.key_filter.prefix = spec.has_own_prefixes.then(|| own_prefix(number).into());
     let topic = FetchTopic {
         topic: TOPIC.to_owned(),
         topic_id,

@@ -63,7 +63,7 @@ fn report_slow_leader_discovery(search: &Search) {
             let lost = responses
                 .iter()
                 .find_map(|one| LostMajority::find_in_message(one));
-            let names_leader = responses.iter().any(|one| one.ends_with(" as the leader"));
+            let names_leader = search.is_leader_named();
             let so_far = if let Some((summary, _)) = lost.and_then(|text| text.split_once(". ")) {
                 summary.to_owned()
             } else if names_leader && search.lasts() < Some(2 * WAITING_NOTICE_DELAY) {

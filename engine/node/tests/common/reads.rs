@@ -48,7 +48,7 @@ impl Witness for Reads {
         state.fetches.push(SeenFetch {
             node,
             from: asked.fetch_offset,
-            is_list: asked.key_filter.skips_replaced,
+            is_list: asked.options.key_filter.skips_replaced,
             record_bytes: answer.record_bytes(),
         });
         if answer.record_bytes() > 0 {

@@ -205,9 +205,7 @@ fn unknown_requests_and_versions_end_the_connection() -> TestResult {
         let unknown = (-2..120).chain([i16::MIN, i16::MAX]);
         for api in unknown.filter(|code| served.iter().all(|(api, _)| api.code() != *code)) {
             let mut stranger = Stranger::connect(&quorum.address(kind));
-            // DescribeClientQuotas v0 gets an empty response, although it is not advertised.
-            let version = i16::from(api == quorate_wire::DESCRIBE_CLIENT_QUOTAS);
-            stranger.send(&frame(api, version, &[0; 20]));
+            stranger.send(&frame(api, 0, &[0; 20]));
             assert!(stranger.is_ended(), "{kind:?} took API {api}");
         }
         for (api, versions) in served.iter().filter(|(api, _)| *api != ApiKey::ApiVersions) {
@@ -282,7 +280,8 @@ fn every_client_gets_the_supported_api_versions() -> TestResult {
                 panic!("{answer:?}")
             };
             assert_eq!(answer.error_code.0, 0, "version {version}");
-            assert_eq!(answer.api_keys.len(), kind.apis().len());
+            // A node without users does not advertise DescribeClientQuotas.
+            assert_eq!(answer.api_keys.len(), kind.apis().len() - 1);
         }
         // An unsupported version gets a v0 response, and the connection stays open.
         for version in [6, 99, -1, i16::MAX, i16::MIN] {

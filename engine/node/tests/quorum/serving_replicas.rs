@@ -8,7 +8,7 @@ use crate::common::{
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_testbed::Voters;
 use quorate_wire::fetch::{
-    FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KeyFilter,
+    FetchOptions, FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, ReadOptions,
 };
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse};
 use quorate_wire::{ApiKey, ApiResponse, Writer};
@@ -18,19 +18,22 @@ use std::io;
 const VERSION: i16 = 12;
 const REFUSED: ErrorCode = ErrorCode::NOT_LEADER_OR_FOLLOWER;
 
-/// Returns a filter that lets any replica serve a Fetch, whatever its lag.
-fn any_replica() -> KeyFilter {
-    KeyFilter {
-        replica_lag_max_ms: i32::MAX,
+/// Returns options that let any replica serve a Fetch, whatever its lag.
+fn any_replica() -> ReadOptions {
+    ReadOptions {
+        replica_lag_max_ms: Some(u32::MAX),
         ..Default::default()
     }
 }
 
-fn send_fetch(link: &mut Stranger, from: Offset, max_wait_ms: i32, key_filter: KeyFilter) {
+fn send_fetch(link: &mut Stranger, from: Offset, max_wait_ms: i32, read: ReadOptions) {
     let partition = FetchPartition {
         fetch_offset: from,
         partition_max_bytes: 1 << 20,
-        key_filter,
+        options: FetchOptions {
+            read,
+            ..Default::default()
+        },
         ..Default::default()
     };
     let request = FetchRequest {
@@ -55,15 +58,19 @@ fn receive(link: &mut Stranger) -> io::Result<FetchPartitionResponse> {
     }
 }
 
-fn fetch(voters: &Voters, id: NodeId, from: i64, filter: KeyFilter) -> FetchPartitionResponse {
+fn fetch(voters: &Voters, id: NodeId, from: i64, options: ReadOptions) -> FetchPartitionResponse {
     let mut link = Stranger::connect(&voters.address(id));
-    send_fetch(&mut link, Offset(from), 0, filter);
+    send_fetch(&mut link, Offset(from), 0, options);
     receive(&mut link).expect("a response")
 }
 
 fn contains(response: &FetchPartitionResponse, value: &str) -> bool {
     let bytes = response.records.concat();
     (bytes.windows(value.len())).any(|part| part == value.as_bytes())
+}
+
+fn lag_ms(response: &FetchPartitionResponse) -> Option<u64> {
+    response.consumer_report(&any_replica()).replica_lag_ms
 }
 
 fn wait_until_served(voters: &Voters, id: NodeId, value: &str) -> FetchPartitionResponse {
@@ -85,13 +92,13 @@ fn replicas_serve_only_the_fetches_that_allow_it_and_report_their_readers() -> T
     let leader = voters.leader()?;
     for id in voters.others(leader.leader_id) {
         let served = wait_until_served(&voters, id, "first");
-        assert!(served.caught_up_ms_ago >= 0, "{served:?}");
-        let asks_for_age = KeyFilter {
-            age_of: Offset(1),
+        assert!(lag_ms(&served).is_some(), "{served:?}");
+        let asks_for_age = ReadOptions {
+            age_of: Some(Offset(1)),
             ..any_replica()
         };
-        for filter in [KeyFilter::default(), asks_for_age] {
-            assert_eq!(fetch(&voters, id, 0, filter).error_code, REFUSED);
+        for options in [ReadOptions::default(), asks_for_age] {
+            assert_eq!(fetch(&voters, id, 0, options).error_code, REFUSED);
         }
         // Only the leader may reset a reader's position.
         assert_eq!(fetch(&voters, id, -5, any_replica()).error_code, REFUSED);
@@ -110,7 +117,7 @@ fn replicas_serve_only_the_fetches_that_allow_it_and_report_their_readers() -> T
         });
     }
     let at_leader = fetch(&voters, leader.leader_id, 0, any_replica());
-    assert!(contains(&at_leader, "first") && at_leader.caught_up_ms_ago == -1);
+    assert!(contains(&at_leader, "first") && lag_ms(&at_leader).is_none());
     Ok(())
 }
 
@@ -153,7 +160,7 @@ fn observer_with_a_lag_limit_refuses_long_before_it_gives_up_its_leader() -> Tes
     // The leader holds the Fetch of an idle observer for longer than the limit, which is no lag.
     wait_for("the observer serves late in its own Fetch", || {
         let response = fetch(&voters, 2, 0, any_replica());
-        (contains(&response, "first") && response.caught_up_ms_ago > 100).then_some(())
+        (contains(&response, "first") && lag_ms(&response) > Some(100)).then_some(())
     });
     voters.pause(1)?;
     wait_until_refused(&voters, 2);

@@ -3,20 +3,24 @@
 use super::exposition::{Exposition, MetricType};
 use crate::metrics::loops::{LoopRegistry, LoopStatus};
 use quorate_raft::NodeId;
-use quorate_wire::describe_quorum::DescribedProblem;
+use quorate_wire::problems::{Problem, ProblemKind};
 
-/// Returns a problem for each pinned loop that is not confined to its CPU. These problems stay
-/// outside the node's list, because the released `ProblemKind` cannot gain a variant.
-pub(super) fn cpu_pinning_problems(loops: &LoopRegistry, node_id: NodeId) -> Vec<DescribedProblem> {
-    let problems = loops.threads().into_iter().filter_map(|thread| {
-        Some(DescribedProblem {
-            text: thread.describe_pinning_problem()?,
-            kind: "placement".to_owned(),
-            node_id,
-            address: format!("loop {}", thread.name),
-        })
-    });
-    problems.collect()
+/// Adds a problem to `problems` for each pinned loop that is not confined to its CPU.
+///
+/// These problems are not reported to the node's shared list, because the kernel knows at any time
+/// whether they last, and because they do not concern the other nodes.
+pub(super) fn with_placement_problems(
+    mut problems: Vec<Problem>,
+    loops: &LoopRegistry,
+    node_id: NodeId,
+) -> Vec<Problem> {
+    for thread in loops.threads() {
+        if let Some(text) = thread.describe_pinning_problem() {
+            let address = format!("loop {}", thread.name);
+            problems.push(Problem::new(ProblemKind::Placement, node_id, address, text));
+        }
+    }
+    problems
 }
 
 /// Writes where each loop runs and how much CPU time it takes.

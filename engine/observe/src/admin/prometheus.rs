@@ -186,15 +186,13 @@ impl ScrapeInputs<'_> {
         let help = "1 for each problem of the quorum that this node notices. The labels name its \
                     kind and the affected node.";
         page.begin_family(name, MetricType::Gauge, help);
-        if let Some(problem) =
-            super::loop_metrics::cpu_pinning_problems(self.loop_registry, self.node_info.node_id)
-                .pop()
-        {
-            let id = problem.node_id.to_string();
-            page.write_sample(name, &[("kind", &problem.kind), ("node", &id)], 1);
-        }
+        let problems = super::loop_metrics::with_placement_problems(
+            self.admin_state.problems.current(self.now),
+            self.loop_registry,
+            self.node_info.node_id,
+        );
         let mut told = Vec::new();
-        for problem in self.admin_state.problems.current(self.now) {
+        for problem in problems {
             let labels = (problem.kind, problem.id);
             // A node can be listed at several addresses, but label sets must be unique.
             if !told.contains(&labels) {

@@ -79,6 +79,7 @@ pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
                 .map(|one| one.error_code)
                 .or(Some(response.error_code))
         }
+        ApiResponse::Renewal(response) => Some(response.error_code),
         ApiResponse::Vote(response) => Some(response.error_code),
         ApiResponse::BeginQuorumEpoch(response) => Some(response.error_code),
         ApiResponse::EndQuorumEpoch(response) => Some(response.error_code),

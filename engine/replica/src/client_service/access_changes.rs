@@ -14,7 +14,9 @@ use crate::replica::Replica;
 use crate::work::response::Answer;
 use quorate_raft::{Instant, Offset};
 use quorate_security::{answer_without_security, is_import_complete};
-use quorate_wire::update_features::{ACLS_IN_LOG_FEATURE, UpdateFeaturesRequest};
+use quorate_wire::update_features::{
+    ACLS_IN_LOG_FEATURE, AccessImportRequest, UpdateFeaturesRequest,
+};
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// Timeout for committing a change. It is below the 5 s for which the CLI waits for a response.
@@ -86,11 +88,6 @@ fn refusal_response(requester: Requester, request: &ApiRequest, refusal: &Refusa
     requester.to_client_response(requester.error_response(request, refusal.error, &refusal.message))
 }
 
-/// Returns whether the request asks to move users and ACL rules into the log.
-pub(super) fn is_import_request(request: &UpdateFeaturesRequest) -> bool {
-    matches!(&request.feature_updates[..], [one] if one.feature.starts_with(ACLS_IN_LOG_FEATURE))
-}
-
 /// Returns whether users and ACL rules are stored in the log, and the request has passed access
 /// control.
 pub(super) fn should_handle_via_log(cx: &Context, requester: Requester) -> bool {
@@ -139,16 +136,12 @@ impl AccessChanges {
         cx: &mut Context,
         requester: Requester,
         request: UpdateFeaturesRequest,
+        import: AccessImportRequest,
     ) {
-        let update = &request.feature_updates[0];
-        let checksum = update
-            .feature
-            .split_once('@')
-            .and_then(|it| it.1.parse().ok());
-        let checksum = checksum.filter(|_| update.max_version_level == 1 && !request.validate_only);
         let step = self.check_can_accept_change(cx).and_then(|()| {
             let text = "use `quorate security switch`, which compares the files of the voters";
-            checksum
+            import
+                .files_checksum
                 .map(AccessChangeStage::Gate)
                 .ok_or_else(|| import_refusal(text))
         });

@@ -11,7 +11,6 @@ use crate::replica::{ProduceError, Produced};
 use quorate_format::RefusedBatchRecord;
 use quorate_raft::ErrorCode;
 use quorate_storage::SequenceError;
-use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 
 /// What the log knows about the sequence numbers of a batch.
 enum SequenceInLog {
@@ -222,7 +221,7 @@ fn check_retry_is_recognizable(cx: &Context, identity: &BatchIdentity) -> BatchR
     });
     if may_be_forgotten {
         return Err(BatchRejection::with_message(
-            UNKNOWN_PRODUCER_ID,
+            ErrorCode::UNKNOWN_PRODUCER_ID,
             "the log may have forgotten this producer, so it cannot recognize a retry. If this \
              happens often, raise producer.ids.max",
         ));

@@ -36,7 +36,7 @@ use quorate_wire::metadata::{
     MetadataBroker, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic,
     MetadataTopicRequest,
 };
-use quorate_wire::{DESCRIBE_CLIENT_QUOTAS, KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
+use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
 use std::collections::BTreeSet;
 
 /// The most problems that a node names as causes for the lack of a leader.
@@ -65,9 +65,11 @@ impl Broker {
         };
         let mut response = api_versions_response(kind, requester.origin.version, request);
         if (self.options.access_control.as_deref()).is_some_and(Guard::has_sasl_or_authorizer) {
-            let is_before = |api: &ApiVersion| api.api_key < DESCRIBE_CLIENT_QUOTAS;
+            // `kafka-configs.sh` lists users only if it can also ask for their quotas.
+            let api_key = ApiKey::DescribeClientQuotas.code();
+            let is_before = |api: &ApiVersion| api.api_key < api_key;
             let quotas = ApiVersion {
-                api_key: DESCRIBE_CLIENT_QUOTAS,
+                api_key,
                 ..Default::default()
             };
             let apis = &mut response.api_keys;

@@ -6,7 +6,6 @@
 use super::final_errors::{is_retriable, is_success_for_producer};
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
-use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use quorate_wire::produce::ProducePartitionResponse;
 
 /// Returns `error`, or a substitute if `version` of `api` predates that error code.
@@ -40,6 +39,6 @@ pub(super) fn adapt_for_kafka_python(partition: &mut ProducePartitionResponse, c
     if !continues {
         let message = partition.error_message.take().unwrap_or_default();
         partition.error_message = Some(format!("{}: {message}", error.name()));
-        partition.error_code = UNKNOWN_PRODUCER_ID;
+        partition.error_code = ErrorCode::UNKNOWN_PRODUCER_ID;
     }
 }

@@ -12,7 +12,6 @@ use super::rejection::BatchRejection;
 use crate::replica::{Produced, Replica};
 use crate::work::response::Answer;
 use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Offset, Raft};
-use quorate_wire::hints::{EXTENDED_DEDUP_WINDOW_MARKER, UNKNOWN_PRODUCER_ID};
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceResponse, ProduceTopic, ProduceTopicResponse,
 };
@@ -86,7 +85,7 @@ impl PendingAppend {
         response.log_start_offset = raft.log_start_offset();
         // A Kafka node that became the leader could not find the offset of an old retry.
         if has_floor && raft.are_all_voters_quorate_nodes() {
-            response.log_append_time_ms = EXTENDED_DEDUP_WINDOW_MARKER;
+            response.set_extended_dedup_window();
         }
     }
 
@@ -109,7 +108,7 @@ impl PendingAppend {
         self.last_error = Some(rejection.error_code);
         let response = self.add_partition(partition, identity);
         // `quorate_wire::hints` explains what these offsets tell Quorate's client.
-        if rejection.error_code == UNKNOWN_PRODUCER_ID {
+        if rejection.error_code == ErrorCode::UNKNOWN_PRODUCER_ID {
             response.base_offset = cx.replica.raft().committed_offset().unwrap_or_default();
         } else if let Some(offset) = record_offset.filter(|_| has_dedup_floor(identity)) {
             response.base_offset = offset;

@@ -18,7 +18,7 @@ use crate::replica::Replica;
 use crate::work::response::{Answer, Lane};
 use quorate_raft::{Instant, NodeId, Offset, ReplicaDescription, Role};
 use quorate_wire::fetch::{
-    FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse, KeyFilter,
+    FetchOptions, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
 };
 use std::collections::HashMap;
 
@@ -110,7 +110,7 @@ impl RackRedirects {
             && nodes.own_rack() != Some(&request.rack_id)
             && requester.connection_set != Lane::Controllers
             // Quorate's own client chooses its replica itself.
-            && asked.key_filter == KeyFilter::default()
+            && asked.options == FetchOptions::default()
             && (broker.topic_error(origin, &topic.topic, topic.topic_id, asked.partition)).is_none()
             && leader_epoch_error(cx.replica, asked.current_leader_epoch).is_none()
             && (log_start_offset..=raft.high_watermark()?).contains(&offset);

@@ -34,7 +34,7 @@ use quorate_net::connection_set::{AnswerRoom, SHARE_BYTES};
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
 use quorate_wire::ApiResponse;
 use quorate_wire::fetch::{
-    FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
+    FetchOptions, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
     FetchTopicResponse,
 };
 use ready::ReadyFetches;
@@ -214,6 +214,9 @@ impl ConsumerFetches {
         };
         let bytes_max = asked.partition_max_bytes.min(request.max_bytes);
         let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(FETCH_BYTES_MAX);
+        let FetchOptions {
+            key_filter, read, ..
+        } = &asked.options;
         let mut reader = ConsumerFetch {
             requester,
             response,
@@ -229,17 +232,22 @@ impl ConsumerFetches {
             tombstones_needed_from: asked.tombstones_from,
             key_filter: None,
             hides_control_records: client_exposes_control_records(requester, request),
-            prefers_uncompacted: asked.key_filter.prefers_uncompacted
-                && asked.key_filter.prefix.is_none(),
+            prefers_uncompacted: read.prefers_uncompacted && key_filter.prefix.is_none(),
             is_log_repair: asked.is_repair && requester.connection_set == Lane::Controllers,
             replica_lag_max_ms: replica_lag_max_ms(request, asked),
-            wants_committed_end: asked.key_filter.wants_committed_end
-                || asked.key_filter.prefix.is_some(),
+            wants_committed_end: read.wants_committed_end || key_filter.prefix.is_some(),
             was_parked: false,
             ready_since: cx.now.instant,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
-        filters::attach_key_filter(cx, &mut reader, &asked.key_filter);
+        if let Some(offset) = read.age_of {
+            let age_ms = cx.replica.record_age_ms(cx.now.instant, offset);
+            let expiry_start = cx.replica.expiry_start();
+            reader
+                .partition_mut()
+                .report_record_age(age_ms, expiry_start);
+        }
+        filters::attach_key_filter(&mut reader, key_filter);
         if reader.is_log_repair || reader.source(cx.broker, cx.replica).is_none() {
             return self.serve_or_queue_fetch(cx, reader);
         }
@@ -586,7 +594,7 @@ fn fetch_partition_error(
         return Some(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     leader_epoch_error(replica, partition.current_leader_epoch)
-        .or_else(|| continuity::seen_end_error(broker, replica, &partition.key_filter))
+        .or_else(|| continuity::seen_end_error(broker, replica, &partition.options.read))
 }
 
 /// Returns an error code if the client specified a leader epoch other than the current one.

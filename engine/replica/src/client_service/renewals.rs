@@ -12,12 +12,9 @@ use super::confirmations::CONFIRMATION_TIMEOUT_MS;
 use super::context::{Context, PendingRequests, Requester};
 use crate::replica::{RefusedRenewals, Replica};
 use crate::work::response::Answer;
-use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Mutant, Offset, Role};
-use quorate_wire::produce::{
-    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
-};
-use quorate_wire::renewal::{RENEWAL_LINGER_MS_MAX, RenewalRequest};
-use quorate_wire::{Name, Uuid};
+use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Mutant, Role};
+use quorate_wire::ApiResponse;
+use quorate_wire::renewal::{RENEWAL_LINGER_MS_MAX, RenewalBatch, RenewalRequest, RenewalResponse};
 use std::collections::VecDeque;
 
 type RenewalError = (ErrorCode, &'static str);
@@ -38,41 +35,22 @@ const MALFORMED_ERROR: RenewalError = (
     "the renewal is malformed, or has more than 4,096 keys",
 );
 
+/// A renewal that has taken effect, and whose response waits for a confirmation round.
 struct Renewal {
     requester: Requester,
-    topic: (Name, Uuid),
-    refused: RefusedRenewals,
+    response: RenewalResponse,
 }
 
 impl Renewal {
-    fn into_answer(self, error: Option<RenewalError>) -> Answer {
-        // Leaving out the topic saves three quarters of the bytes that an idle fleet receives.
-        if error.is_none() && self.refused.is_empty() {
-            let response = ProduceResponse::default();
-            return self.requester.to_client_response(response.into());
+    /// Returns the prepared response, or one with `error` in place of the results of the keys.
+    fn into_answer(mut self, error: Option<RenewalError>) -> Answer {
+        if let Some((code, message)) = error {
+            self.response.error_code = code;
+            self.response.error_message = Some(message.to_owned());
+            self.response.refused_keys.clear();
         }
-        let refused = self.refused.into_iter().filter(|_| error.is_none());
-        let record_errors = refused.map(|(batch_index, refusal)| RecordError {
-            batch_index,
-            batch_index_error_message: Some(refusal.message().to_owned()),
-        });
-        let partition = ProducePartitionResponse {
-            error_code: error.map_or(ErrorCode::NONE, |(code, _)| code),
-            error_message: error.map(|(_, message)| message.to_owned()),
-            base_offset: Offset(-1),
-            record_errors: record_errors.collect(),
-            ..Default::default()
-        };
-        let topic = ProduceTopicResponse {
-            name: self.topic.0,
-            topic_id: self.topic.1,
-            partition_responses: [partition].into(),
-        };
-        let response = ProduceResponse {
-            responses: [topic].into(),
-            ..Default::default()
-        };
-        self.requester.to_client_response(response.into())
+        let response = ApiResponse::Renewal(self.response);
+        self.requester.to_client_response(response)
     }
 }
 
@@ -122,17 +100,20 @@ impl Renewals {
         &mut self,
         cx: &mut Context,
         requester: Requester,
-        request: &mut ProduceRequest,
+        request: &mut RenewalRequest,
     ) {
-        let topic = request.topic_data.first();
+        let response = RenewalResponse {
+            topic: request.topic.clone(),
+            topic_id: request.topic_id,
+            ..Default::default()
+        };
         let mut renewal = Renewal {
             requester,
-            topic: topic.map_or_else(Default::default, |it| (it.name.clone(), it.topic_id)),
-            refused: Vec::new(),
+            response,
         };
-        let renewed = decode_renewal(cx, requester, request).and_then(|request| {
-            renewal.refused = renew_keys(cx, &request)?;
-            Ok(request.linger_ms)
+        let renewed = take_batch(cx, requester, request).and_then(|batch| {
+            renewal.response.refused_keys = renew_keys(cx, &batch)?;
+            Ok(batch.linger_ms)
         });
         let linger_ms = match renewed {
             Ok(_)
@@ -186,38 +167,30 @@ impl Renewals {
     }
 }
 
-fn decode_renewal(
+/// Takes the keys out of `request`, if it is well-formed and names the quorum's topic.
+fn take_batch(
     cx: &Context,
     requester: Requester,
-    request: &mut ProduceRequest,
-) -> Result<RenewalRequest, RenewalError> {
-    let [topic] = &mut request.topic_data[..] else {
-        return Err(MALFORMED_ERROR);
-    };
-    let [partition] = &mut topic.partition_data[..] else {
-        return Err(MALFORMED_ERROR);
-    };
-    let origin = requester.origin;
-    if let Some(code) = cx
+    request: &mut RenewalRequest,
+) -> Result<RenewalBatch, RenewalError> {
+    let batch = request.batch.take().ok_or(MALFORMED_ERROR)?;
+    let (origin, partition) = (requester.origin, request.partition);
+    match cx
         .broker
-        .topic_error(origin, &topic.name, topic.topic_id, partition.index)
+        .topic_error(origin, &request.topic, request.topic_id, partition)
     {
-        return Err((code, "the quorum has no such topic"));
+        Some(code) => Err((code, "the quorum has no such topic")),
+        None => Ok(batch),
     }
-    let payload = partition.records.take();
-    let payload = payload.filter(|_| !origin.slot.is_oversized_produce());
-    payload
-        .and_then(RenewalRequest::decode)
-        .ok_or(MALFORMED_ERROR)
 }
 
-fn renew_keys(cx: &mut Context, request: &RenewalRequest) -> Result<RefusedRenewals, RenewalError> {
+fn renew_keys(cx: &mut Context, batch: &RenewalBatch) -> Result<RefusedRenewals, RenewalError> {
     if cx.replica.raft().role() != Role::Leader {
         return Err(NOT_LEADER_ERROR);
     }
     if let Some(message) = cx.replica.unsupported_expiry_message() {
         return Err((ErrorCode::POLICY_VIOLATION, message));
     }
-    let refused = cx.replica.renew_keys(cx.now, &request.keys);
+    let refused = cx.replica.renew_keys(cx.now, &batch.keys);
     refused.ok_or(NOT_READY_ERROR)
 }

@@ -16,7 +16,7 @@
 
 use super::broker::Broker;
 use crate::replica::Replica;
-use quorate_raft::{Offset, Role};
+use quorate_raft::Role;
 use quorate_wire::fetch::{FetchPartition, FetchRequest};
 
 /// The lag up to which a replica serves Kafka's consumers, which cannot state a limit.
@@ -34,10 +34,10 @@ pub(super) enum FetchSource {
 /// Returns the lag up to which a replica may serve a Fetch, or `None` if it needs the leader.
 pub(super) fn replica_lag_max_ms(request: &FetchRequest, asked: &FetchPartition) -> Option<u64> {
     // Only the leader knows the age of a record.
-    if asked.key_filter.age_of >= Offset(0) {
+    if asked.options.read.age_of.is_some() {
         return None;
     }
-    let stated = u64::try_from(asked.key_filter.replica_lag_max_ms).ok();
+    let stated = asked.options.read.replica_lag_max_ms.map(u64::from);
     stated.or((!request.rack_id.is_empty()).then_some(KAFKA_CONSUMER_LAG_MAX_MS))
 }
 

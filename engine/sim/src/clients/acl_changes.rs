@@ -21,7 +21,7 @@ use quorate_replica::replica::CAUGHT_UP_LAG_MAX_MS;
 use quorate_security::{ConnectionAccess, Guard, Rule, parse_rules};
 use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use quorate_wire::update_features::{ACLS_IN_LOG_FEATURE, FeatureUpdate, UpdateFeaturesRequest};
+use quorate_wire::update_features::UpdateFeaturesRequest;
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// The probability, per mille, that a step on the leader changes each client's permission.
@@ -136,15 +136,7 @@ impl World {
             permissions
                 .pending_requests
                 .insert(self.last_request_id, AclRequest::Switch);
-            let update = FeatureUpdate {
-                feature: format!("{ACLS_IN_LOG_FEATURE}@{}", guard.migration_checksum()),
-                max_version_level: 1,
-                ..Default::default()
-            };
-            let request = UpdateFeaturesRequest {
-                feature_updates: vec![update],
-                ..Default::default()
-            };
+            let request = UpdateFeaturesRequest::for_access_import(guard.migration_checksum());
             return self.rng.chance(100).then(|| request.into());
         }
         let client = (0..ACL_CLIENT_COUNT).find(|&client| {

@@ -25,9 +25,8 @@ use crate::world::{Event, World};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, Condition, NewRecord, TTL_HEADER};
 use quorate_raft::{ErrorCode, Offset, Role};
-use quorate_wire::fetch::FetchPartitionResponse;
-use quorate_wire::produce::ProducePartitionResponse;
-use quorate_wire::renewal::{RenewalRequest, RenewedKey};
+use quorate_wire::fetch::{FetchPartitionResponse, ReadOptions};
+use quorate_wire::renewal::{RenewalBatch, RenewalRequest, RenewalResponse, RenewedKey};
 use quorate_wire::{ApiRequest, ApiResponse, Uuid};
 
 const WORKER_COUNT: usize = 4;
@@ -290,11 +289,16 @@ impl World {
             key: Bytes::copy_from_slice(&value.key),
             offset: value.offset,
         });
-        let renewal = RenewalRequest {
+        let batch = RenewalBatch {
             linger_ms: self.fleet.rng.pick(&[0, 0, 20, 200, 1_000]),
             keys: keys.collect(),
         };
-        let request = renewal.to_produce_request(TOPIC, Uuid(TOPIC_ID)).into();
+        let request = ApiRequest::Renewal(RenewalRequest {
+            topic: TOPIC.into(),
+            topic_id: Uuid(TOPIC_ID),
+            partition: 0,
+            batch: Some(batch),
+        });
         let node_log = self.checkers.durability_by_node[node].appended();
         let expiries = &mut self.checkers.expiries;
         let values = values.into_iter().map(|value| {
@@ -321,7 +325,7 @@ impl World {
         let mut request = fetch_request(self.checkers.committed_log.log().end(), 1, false);
         if let ApiRequest::Fetch(fetch) = &mut request {
             fetch.max_wait_ms = self.fleet.rng.pick(&[0, 0, 200]);
-            fetch.topics[0].partitions[0].key_filter.age_of = value.offset;
+            fetch.topics[0].partitions[0].options.read = age_question(&value);
         }
         let pending = (worker, WorkerRequest::Age(value));
         self.send_worker_request(node, pending, (request, FETCH_VERSION));
@@ -335,26 +339,26 @@ impl World {
     ) -> Result<(), Violation> {
         let pending = self.fleet.pending_requests.remove(&number);
         let (worker, request) = pending.expect("a request has one response");
-        let no_refusals = ProducePartitionResponse::default();
-        let partition = match (&request, response) {
+        let error_code = match (&request, response) {
             (WorkerRequest::Age(value), ApiResponse::Fetch(response)) => {
                 return self.on_age(worker, value, &response.responses[0].partitions[0]);
             }
-            (WorkerRequest::Renewal { .. }, ApiResponse::Produce(response))
-                if response.responses.is_empty() =>
-            {
-                &no_refusals
+            (_, ApiResponse::Renewal(response)) if response.error_code.is_none() => {
+                return self.on_renewal_response(node, worker, request, response);
             }
-            (_, ApiResponse::Produce(response)) => &response.responses[0].partition_responses[0],
+            (_, ApiResponse::Renewal(response)) => response.error_code,
+            (_, ApiResponse::Produce(response)) => {
+                let partition = &response.responses[0].partition_responses[0];
+                if partition.error_code.is_none()
+                    && let WorkerRequest::Write { produced, keys } = request
+                {
+                    return self.on_worker_write(worker, &produced, keys, partition.base_offset);
+                }
+                partition.error_code
+            }
             _ => unreachable!("never asked for: {response:?}"),
         };
-        match (partition.error_code, request) {
-            (ErrorCode::NONE, WorkerRequest::Write { produced, keys }) => {
-                self.on_worker_write(worker, &produced, keys, partition.base_offset)
-            }
-            (ErrorCode::NONE, renewal) => {
-                self.on_renewal_response(node, worker, renewal, partition)
-            }
+        match (error_code, request) {
             // The condition has failed, or conditions or expiry are off.
             (
                 ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::POLICY_VIOLATION,
@@ -410,7 +414,7 @@ impl World {
         node: usize,
         worker: usize,
         request: WorkerRequest,
-        response: &ProducePartitionResponse,
+        response: &RenewalResponse,
     ) -> Result<(), Violation> {
         let WorkerRequest::Renewal {
             sent_at,
@@ -422,8 +426,8 @@ impl World {
             unreachable!("the request is a renewal");
         };
         for (index, (value, was_replaced)) in (0..).zip(values) {
-            let mut refusals = response.record_errors.iter();
-            let is_refused = refusals.any(|refusal| refusal.batch_index == index);
+            let mut refusals = response.refused_keys.iter();
+            let is_refused = refusals.any(|(refused, _)| *refused == index);
             let what = if is_refused {
                 "refuses the renewal of {a} that was sent at {b} ms"
             } else {
@@ -461,7 +465,7 @@ impl World {
         value: &Value,
         response: &FetchPartitionResponse,
     ) -> Result<(), Violation> {
-        let age_ms = u64::try_from(response.caught_up_ms_ago).ok();
+        let age_ms = response.consumer_report(&age_question(value)).record_age_ms;
         let is_kept = value.offset >= self.checkers.retention_checker.removable();
         let Some(age_ms) = age_ms.filter(|_| response.error_code.is_none() && is_kept) else {
             return Ok(());
@@ -514,5 +518,13 @@ impl World {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// Returns the options of a Fetch that asks for the age of `value`.
+fn age_question(value: &Value) -> ReadOptions {
+    ReadOptions {
+        age_of: Some(value.offset),
+        ..Default::default()
     }
 }

@@ -4,6 +4,7 @@ use crate::ApiKey;
 
 /// An error from decoding a malformed or unsupported message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum DecodeError {
     /// The bytes end inside a field.
     #[error("{field} needs {needed} bytes, but only {remaining} are left")]
@@ -61,6 +62,12 @@ pub enum DecodeError {
         /// The affected field, as `Struct.field`.
         field: &'static str,
     },
+    /// A field has none of the values that the protocol defines for it.
+    #[error("{field} has an unknown value")]
+    UnknownValue {
+        /// The affected field, as `Struct.field`.
+        field: &'static str,
+    },
     /// An unsigned varint longer than 5 bytes or above 2^32 - 1.
     #[error("{field} has a varint that is out of range")]
     VarintRange {
@@ -105,6 +112,7 @@ pub enum DecodeError {
 
 /// An error for a message that cannot be represented in the requested version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum EncodeError {
     /// A field has a non-default value but does not exist in this version.
     #[error("{field} has a value, but version {version} has no such field")]

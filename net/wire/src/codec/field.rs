@@ -116,6 +116,7 @@ macro_rules! wrapped_fields {
         }
     )*};
 }
+pub(crate) use wrapped_fields;
 
 wrapped_fields!(
     ErrorCode(i16),

@@ -5,6 +5,7 @@
 use crate::codec::field::{Field, read_length32};
 use crate::codec::message::{message, wire_format_for_version};
 use crate::codec::refusal::RequestRejection;
+use crate::renewal::RENEWAL_ACKS;
 use crate::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Reader, Uuid};
 use bytes::Bytes;
 use quorate_types::{ErrorCode, Offset};
@@ -14,7 +15,7 @@ impl ProduceRequest {
     /// unless the request has exactly one partition.
     ///
     /// The result holds only the first `bytes` bytes of the records, or no records if there are
-    /// fewer.
+    /// fewer or if the request carries a renewal.
     pub fn decode_prefix(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
         let layout = wire_format_for_version::<Self>(version);
         let at = "ProduceRequest";
@@ -39,7 +40,7 @@ impl ProduceRequest {
         let index = Field::read(r, layout, at).ok()?;
         let length = read_length32(r, layout, at).ok().flatten();
         let records = length
-            .filter(|length| *length >= bytes)
+            .filter(|length| *length >= bytes && request.acks != RENEWAL_ACKS)
             .and_then(|_| r.read_shared_bytes(bytes, at).ok());
         topic
             .partition_data
@@ -107,9 +108,11 @@ message! {
         index: i32 [0 +];
         /// The error code, or `NONE` if the batch was committed.
         error_code: ErrorCode [0 +];
-        /// Offset of the batch's first record; -1 with an error.
+        /// Offset of the batch's first record. With an error it is -1, or a committed offset (see
+        /// [`Self::is_committed_rejection`]).
         base_offset: Offset [0 +];
-        /// The broker's append time, or -1 if the producer's timestamps are kept.
+        /// The broker's append time, or negative if the producer's timestamps are kept, as they are
+        /// by Quorate. See also [`Self::has_extended_dedup_window`].
         log_append_time_ms: i64 [2 +] [default -1] [ignorable];
         /// First offset of the log; -1 with an error.
         log_start_offset: Offset [5 +] [default Offset(-1)] [ignorable];
@@ -154,5 +157,40 @@ impl ProduceRequest {
             responses: topics.collect(),
             ..Default::default()
         }
+    }
+}
+
+/// The value of `log_append_time_ms` that announces the extended window for retries.
+const EXTENDED_DEDUP_WINDOW_MARKER: i64 = -2;
+
+/// What the response to a batch with a floor (`quorate_format::set_dedup_floor_offset`) tells
+/// Quorate's client. Kafka's clients send no such batches.
+impl ProducePartitionResponse {
+    /// Returns whether every voter can find the offset of a retry that is older than its producer's
+    /// last five batches. The client may then have more than five in flight.
+    ///
+    /// Each acknowledgement repeats this, because the voters can change while a connection lasts.
+    #[must_use]
+    pub fn has_extended_dedup_window(&self) -> bool {
+        self.log_append_time_ms == EXTENDED_DEDUP_WINDOW_MARKER
+    }
+
+    /// Makes [`Self::has_extended_dedup_window`] true.
+    #[inline]
+    pub fn set_extended_dedup_window(&mut self) {
+        self.log_append_time_ms = EXTENDED_DEDUP_WINDOW_MARKER;
+    }
+
+    /// Returns whether the batch was refused for good, so that no attempt has stored it or will.
+    /// The base offset is then that of the committed record of the refusal.
+    ///
+    /// UNKNOWN_PRODUCER_ID also comes with a committed offset, but is not final: the leader has not
+    /// appended the batch, and cannot tell whether the log already has it.
+    #[must_use]
+    pub fn is_committed_rejection(&self) -> bool {
+        !matches!(
+            self.error_code,
+            ErrorCode::NONE | ErrorCode::UNKNOWN_PRODUCER_ID
+        ) && self.base_offset >= Offset(0)
     }
 }

@@ -1,25 +1,48 @@
 //! The probes with which voters measure each other, and the reports in their responses. A Quorate
 //! extension.
 //!
-//! The released list of API keys cannot grow, so both travel as the opaque bytes of an AskState
-//! message with the epoch [`SPEED_PROBE_EPOCH`]. An older release responds with an error.
+//! A probe is tunneled through AskState (`apis/tunneled.rs`). The marker is the epoch -2, and the
+//! bodies take the place of the state machine's opaque bytes.
 
+use crate::ask_state::{AskStateRequest, AskStateResponse};
 use crate::codec::field::{Field, WireFormat};
 use crate::codec::message::message;
 use crate::{Reader, Writer};
 use bytes::Bytes;
-use quorate_types::{Epoch, NodeId};
+use quorate_types::{Epoch, ErrorCode, NodeId};
 
-/// The epoch that marks an AskState request as a probe. No leader has it.
-pub const SPEED_PROBE_EPOCH: Epoch = Epoch(-2);
+/// The epoch that marks an AskState request as the carrier of a probe. No leader has it.
+const SPEED_PROBE_EPOCH: Epoch = Epoch(-2);
 
 const LAYOUT: WireFormat = WireFormat {
     version: 0,
     is_flexible: true,
 };
 
+/// A request for the receiver's measurements.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SpeedProbeRequest {
+    /// The ID of the probing voter.
+    pub sender: NodeId,
+    /// What the sender asks for.
+    pub body: SpeedProbeBody,
+}
+
+/// The response to a [`SpeedProbeRequest`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SpeedProbeResponse {
+    /// The error code, or `NONE` on success.
+    pub error_code: ErrorCode,
+    /// A human-readable description of the error.
+    pub error_message: Option<String>,
+    /// The measurements, or `None` if the response has none that can be decoded.
+    pub report: Option<SpeedReportBody>,
+    /// The number of filler bytes to send after the report. The decoder skips them and leaves 0.
+    pub padding_bytes: usize,
+}
+
 message! {
-    /// A request for the receiver's measurements.
+    /// The parameters of a probe.
     pub struct SpeedProbeBody {
         /// Whether the receiver should measure often for a while.
         is_urgent: bool [0 +];
@@ -91,39 +114,65 @@ fn decode<T: Field>(bytes: &Bytes) -> Option<T> {
     T::read(&mut Reader::new(bytes), LAYOUT, "speed probe").ok()
 }
 
-impl SpeedProbeBody {
-    /// Returns the bytes for an AskState request.
-    #[must_use]
-    pub fn to_bytes(&self) -> Bytes {
-        encode(self).into()
-    }
-
-    /// Decodes the bytes of an AskState request.
-    #[must_use]
-    pub fn from_bytes(bytes: &Bytes) -> Option<Self> {
-        decode(bytes)
+/// Appends `count` bytes of noise, rounded up to a multiple of 8. Zeros would pass a link that
+/// compresses much faster than records do.
+fn append_padding(bytes: &mut Vec<u8>, count: usize) {
+    // A xorshift generator with a fixed seed.
+    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
+    for _ in 0..count.div_ceil(8) {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        bytes.extend_from_slice(&state.to_le_bytes());
     }
 }
 
-impl SpeedReportBody {
-    /// Returns the bytes for an AskState response.
-    #[must_use]
-    pub fn to_padded_bytes(&self, padding_bytes: usize) -> Bytes {
-        let mut bytes = encode(self);
-        // Zeros would pass a link that compresses much faster than records do.
-        let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-        for _ in 0..padding_bytes.div_ceil(8) {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            bytes.extend_from_slice(&state.to_le_bytes());
+impl SpeedProbeRequest {
+    /// Decodes the probe that `carrier` carries, or returns `None` if it carries no valid probe.
+    pub(crate) fn from_carrier(carrier: &AskStateRequest) -> Option<Self> {
+        if carrier.epoch != SPEED_PROBE_EPOCH {
+            return None;
         }
-        bytes.into()
+        Some(Self {
+            sender: carrier.node_id,
+            body: decode(carrier.request.as_ref()?)?,
+        })
     }
 
-    /// Decodes the bytes of an AskState response.
-    #[must_use]
-    pub fn from_bytes(bytes: &Bytes) -> Option<Self> {
-        decode(bytes)
+    /// Builds the AskState request that carries this probe on the wire.
+    pub(crate) fn to_carrier(&self) -> AskStateRequest {
+        AskStateRequest {
+            epoch: SPEED_PROBE_EPOCH,
+            node_id: self.sender,
+            start: 0,
+            request: Some(encode(&self.body).into()),
+        }
+    }
+}
+
+impl SpeedProbeResponse {
+    /// Decodes the response that `carrier` carries.
+    pub(crate) fn from_carrier(carrier: AskStateResponse) -> Self {
+        let bytes = carrier.response.filter(|_| carrier.error_code.is_none());
+        Self {
+            error_code: carrier.error_code,
+            error_message: carrier.error_message,
+            report: bytes.as_ref().and_then(decode),
+            padding_bytes: 0,
+        }
+    }
+
+    /// Builds the AskState response that carries this response on the wire.
+    pub(crate) fn to_carrier(&self) -> AskStateResponse {
+        let padded = self.report.as_ref().map(|report| {
+            let mut bytes = encode(report);
+            append_padding(&mut bytes, self.padding_bytes);
+            bytes.into()
+        });
+        AskStateResponse {
+            error_code: self.error_code,
+            error_message: self.error_message.clone(),
+            response: padded,
+        }
     }
 }

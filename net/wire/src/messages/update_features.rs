@@ -56,3 +56,42 @@ message! {
         error_message: Option<String> [0 +] [nullable 0];
     }
 }
+
+/// A request to move users and ACL rules from the voters' files into the log. It travels as an
+/// update of [`ACLS_IN_LOG_FEATURE`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AccessImportRequest {
+    /// The checksum that the files must have. `None` if the update lacks one or asks for something
+    /// else, as when it comes from `kafka-features.sh`.
+    pub files_checksum: Option<i64>,
+}
+
+impl UpdateFeaturesRequest {
+    /// Encodes an [`AccessImportRequest`].
+    #[must_use]
+    pub fn for_access_import(files_checksum: i64) -> Self {
+        let update = FeatureUpdate {
+            feature: format!("{ACLS_IN_LOG_FEATURE}@{files_checksum}"),
+            max_version_level: 1,
+            ..Default::default()
+        };
+        Self {
+            feature_updates: vec![update],
+            ..Default::default()
+        }
+    }
+
+    /// Decodes an [`AccessImportRequest`], or returns `None` if other features are updated.
+    #[must_use]
+    pub fn access_import(&self) -> Option<AccessImportRequest> {
+        let [update] = &self.feature_updates[..] else {
+            return None;
+        };
+        let suffix = update.feature.strip_prefix(ACLS_IN_LOG_FEATURE)?;
+        let checksum = suffix.strip_prefix('@').and_then(|text| text.parse().ok());
+        let enables_feature = update.max_version_level == 1 && !self.validate_only;
+        Some(AccessImportRequest {
+            files_checksum: checksum.filter(|_| enables_feature),
+        })
+    }
+}

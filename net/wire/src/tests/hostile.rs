@@ -146,6 +146,8 @@ macro_rules! withstands {
 }
 
 withstands! {
+    client_quotas_requests_withstand_harm: describe_client_quotas::DescribeClientQuotasRequest;
+    client_quotas_responses_withstand_harm: describe_client_quotas::DescribeClientQuotasResponse;
     find_coordinator_requests_withstand_harm: find_coordinator::FindCoordinatorRequest;
     find_coordinator_responses_withstand_harm: find_coordinator::FindCoordinatorResponse;
     join_group_requests_withstand_harm: join_group::JoinGroupRequest;

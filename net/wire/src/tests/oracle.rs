@@ -112,6 +112,8 @@ macro_rules! agrees {
 }
 
 agrees! {
+    client_quotas_requests_agree: describe_client_quotas::DescribeClientQuotasRequest up_to 0;
+    client_quotas_responses_agree: describe_client_quotas::DescribeClientQuotasResponse up_to 0;
     find_coordinator_requests_agree: find_coordinator::FindCoordinatorRequest up_to 6;
     find_coordinator_responses_agree: find_coordinator::FindCoordinatorResponse up_to 6;
     join_group_requests_agree: join_group::JoinGroupRequest up_to 9;

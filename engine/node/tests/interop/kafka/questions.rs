@@ -184,6 +184,7 @@ fn about_topics(api: ApiKey, version: i16) -> ApiRequest {
             }),
         }
         .into(),
+        ApiKey::DescribeClientQuotas => ApiRequest::empty(api),
         _ => panic!("there is no request for {api}"),
     }
 }

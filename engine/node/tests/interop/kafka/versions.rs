@@ -475,6 +475,10 @@ fn kafka_accepts_every_api_version_that_quorate_advertises() -> TestResult {
         let offered = offered_by(address);
         // The keys from GetKey on are Quorate's own.
         for (api, versions) in kind.apis().iter().filter(|(api, _)| *api < ApiKey::GetKey) {
+            // Kafka serves this only on its brokers.
+            if (kind, *api) == (ListenerKind::Controller, ApiKey::DescribeClientQuotas) {
+                continue;
+            }
             for version in versions.clone() {
                 if !offered.contains(&(api.code(), version)) {
                     left_out.push(format!("{api} v{version}"));

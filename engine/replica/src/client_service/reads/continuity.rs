@@ -7,13 +7,13 @@
 
 use crate::client_service::broker::Broker;
 use crate::replica::Replica;
-use quorate_raft::{ErrorCode, Offset, OffsetAndEpoch, Role};
-use quorate_wire::fetch::{CommittedEnd, FetchPartitionResponse, KeyFilter};
+use quorate_raft::{ErrorCode, OffsetAndEpoch, Role};
+use quorate_wire::fetch::{CommittedEnd, FetchPartitionResponse, ReadOptions};
 
 /// Reports the end of the committed log in a response, if it is known.
 pub(super) fn report_committed_end(replica: &Replica, response: &mut FetchPartitionResponse) {
     if let Some((end, crc)) = replica.raft().committed_end() {
-        response.set_committed_end(&CommittedEnd {
+        response.report_committed_end(&CommittedEnd {
             offset: end.offset,
             epoch: end.epoch,
             checksum: crc.map_or(-1, i64::from),
@@ -25,13 +25,13 @@ pub(super) fn report_committed_end(replica: &Replica, response: &mut FetchPartit
 pub(super) fn seen_end_error(
     broker: &Broker,
     replica: &Replica,
-    filter: &KeyFilter,
+    options: &ReadOptions,
 ) -> Option<ErrorCode> {
-    let seen = Some(&filter.seen_end).filter(|seen| seen.offset >= Offset(0))?;
+    let seen = options.seen_end.as_ref()?;
     let raft = replica.raft();
     let end = OffsetAndEpoch::new(seen.offset, seen.epoch);
     let is_continued = raft.has_committed_end(end, seen.checksum.try_into().ok());
-    if is_continued.unwrap_or(!filter.requires_seen_end) {
+    if is_continued.unwrap_or(!options.requires_seen_end) {
         None
     } else if raft.role() != Role::Leader || !broker.serves_reads(replica) {
         // A replica may only lag, or have compacted more than the leader.

@@ -27,7 +27,7 @@ use crate::work::prefix_filter::{
 };
 use bytes::Bytes;
 use quorate_format::Decompressor;
-use quorate_raft::{ErrorCode, Instant, Offset};
+use quorate_raft::{ErrorCode, Instant};
 use quorate_wire::fetch::{FetchPartition, KEY_PREFIX_BYTES_MAX, KeyFilter};
 use std::collections::VecDeque;
 
@@ -83,30 +83,23 @@ impl KeyFilterJobs {
 }
 
 pub(super) fn has_invalid_key_filter(partition: &FetchPartition) -> bool {
-    let filter = &partition.key_filter;
+    let filter = &partition.options.key_filter;
     let keys = [&filter.prefix, &filter.after_key, &filter.end_key];
     let is_too_long = |key: &Bytes| key.len() > KEY_PREFIX_BYTES_MAX;
     keys.into_iter().flatten().any(is_too_long) || filter.prefix.is_some() && partition.is_repair
 }
 
 /// Configures a new reader with its request's key filter, if there is one.
-pub(super) fn attach_key_filter(cx: &mut Context, reader: &mut ConsumerFetch, asked: &KeyFilter) {
-    if asked.age_of >= Offset(0) {
-        let age_ms = cx.replica.record_age_ms(cx.now.instant, asked.age_of);
-        let partition = reader.partition_mut();
-        partition.caught_up_ms_ago = age_ms.cast_signed();
-        partition.set_expiry_start(cx.replica.expiry_start());
-    }
+pub(super) fn attach_key_filter(reader: &mut ConsumerFetch, asked: &KeyFilter) {
     let Some(prefix) = &asked.prefix else { return };
     // Copy the keys, so that a waiting reader does not keep the receive buffer alive.
     reader.key_filter = Some(Box::new(KeyFilter {
         prefix: Some(Bytes::copy_from_slice(prefix)),
         after_key: asked.after_key.as_deref().map(Bytes::copy_from_slice),
         end_key: asked.end_key.as_deref().map(Bytes::copy_from_slice),
-        seen_end: Default::default(),
         ..*asked
     }));
-    reader.partition_mut().snapshot_id.end_offset = Offset(0);
+    reader.partition_mut().report_compacted_read(None);
     reader.bytes_max = reader.bytes_max.min(SCAN_SLICE_BYTES_MAX);
     // Respond as soon as one record matches.
     reader.min_bytes_remaining = 0;
@@ -161,7 +154,9 @@ fn read_scattered_values(cx: &mut Context, reader: &ConsumerFetch) -> Option<Com
 fn report_compacted_read(cx: &Context, reader: &mut ConsumerFetch) {
     let compacted_end = cx.replica.first_offset_from_segments();
     if reader.next_read_offset < compacted_end {
-        reader.partition_mut().snapshot_id.end_offset = compacted_end;
+        reader
+            .partition_mut()
+            .report_compacted_read(Some(compacted_end));
     }
 }
 
@@ -172,7 +167,7 @@ fn report_uncommitted_skips(cx: &Context, reader: &mut ConsumerFetch) {
         && Some(index.hiding_changes_end_offset()) > cx.replica.raft().high_watermark()
     {
         let end = index.hiding_changes_end_offset();
-        reader.partition_mut().set_uncommitted_skips_end(end);
+        reader.partition_mut().report_uncommitted_skips(end);
     }
 }
 

@@ -115,7 +115,7 @@ pub(super) fn fill_response_offsets(
     }
     let partition = reader.partition_mut();
     if let Some(lag_ms) = lag_ms {
-        partition.caught_up_ms_ago = lag_ms.cast_signed();
+        partition.report_replica_lag(lag_ms);
     }
     let earliest = replica.earliest_offset();
     partition.log_start_offset = end.map_or(earliest, |end| end.min(earliest));

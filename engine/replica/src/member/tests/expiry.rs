@@ -4,9 +4,7 @@ use super::*;
 use quorate_format::{
     ConditionSettings, ConditionSupport, EXPIRY_OFF_MESSAGE, TTL_HEADER, records,
 };
-use quorate_wire::Uuid;
-use quorate_wire::produce::ProduceResponse;
-use quorate_wire::renewal::{RenewalRefusal, RenewalRequest, RenewedKey};
+use quorate_wire::renewal::{RenewalBatch, RenewalRefusal, RenewalRequest, RenewedKey};
 
 const TTL_MS: u64 = 1_000;
 
@@ -17,7 +15,7 @@ struct Expiring {
     harness: Harness,
     /// The keys of each appended batch of tombstones.
     deletions: Vec<Vec<String>>,
-    last_response: Option<ProduceResponse>,
+    last_response: Option<ApiResponse>,
     is_disk_stuck: bool,
 }
 
@@ -56,7 +54,8 @@ impl Expiring {
         self.harness.member.finish_turn(self.harness.now);
         while let Some(work) = self.harness.member.next_work(self.harness.now) {
             if let Work::Answer(answer) = &work
-                && let Some(ApiResponse::Produce(response)) = answer.response()
+                && let Some(response @ (ApiResponse::Produce(_) | ApiResponse::Renewal(_))) =
+                    answer.response()
             {
                 self.last_response = Some(response.clone());
                 continue;
@@ -104,10 +103,15 @@ impl Expiring {
 
     /// Returns the error code and the message of the last response.
     fn error(&mut self) -> (ErrorCode, String) {
-        let response = self.last_response.take().expect("a response");
-        let partition = &response.responses[0].partition_responses[0];
-        let message = partition.error_message.clone().unwrap_or_default();
-        (partition.error_code, message)
+        let (code, message) = match self.last_response.take() {
+            Some(ApiResponse::Renewal(response)) => (response.error_code, response.error_message),
+            Some(ApiResponse::Produce(response)) => {
+                let partition = &response.responses[0].partition_responses[0];
+                (partition.error_code, partition.error_message.clone())
+            }
+            other => panic!("{other:?}"),
+        };
+        (code, message.unwrap_or_default())
     }
 
     fn send_renewal(&mut self, keys: &[(&'static str, Offset)]) {
@@ -115,30 +119,27 @@ impl Expiring {
             key: key.into(),
             offset,
         };
-        let request = RenewalRequest {
+        let batch = RenewalBatch {
             linger_ms: 0,
             keys: keys.iter().map(renewed).collect(),
         };
-        let request = request.to_produce_request(TOPIC, Uuid::default());
-        self.harness.submit(1, VERSION, 0, request.into());
+        let request = ApiRequest::Renewal(RenewalRequest {
+            topic: TOPIC.into(),
+            batch: Some(batch),
+            ..Default::default()
+        });
+        self.harness.submit(1, VERSION, 0, request);
         self.run_for(0);
     }
 
     /// Renews `keys`, and returns the refusals with their indexes.
     fn renew(&mut self, keys: &[(&'static str, Offset)]) -> Vec<(i32, RenewalRefusal)> {
         self.send_renewal(keys);
-        let response = self.last_response.take().expect("a response");
-        let Some(topic) = response.responses.first() else {
-            return Vec::new();
+        let Some(ApiResponse::Renewal(response)) = self.last_response.take() else {
+            panic!("no response to the renewal");
         };
-        let partition = &topic.partition_responses[0];
-        assert_eq!(partition.error_code, ErrorCode::NONE);
-        let refusals = partition.record_errors.iter().map(|error| {
-            let message = error.batch_index_error_message.as_deref().unwrap();
-            let refusal = RenewalRefusal::from_message(message).unwrap();
-            (error.batch_index, refusal)
-        });
-        refusals.collect()
+        assert_eq!(response.error_code, ErrorCode::NONE);
+        response.refused_keys
     }
 
     fn age_ms(&mut self, offset: Offset) -> u64 {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::client_service::BatchCheck;
 use quorate_format::{ConditionSettings, ConditionSupport, Decompressor, batches, records};
-use quorate_wire::fetch::{FetchPartitionResponse, KEY_PREFIX_BYTES_MAX, KeyFilter};
+use quorate_wire::fetch::{FetchOptions, FetchPartitionResponse, KEY_PREFIX_BYTES_MAX, KeyFilter};
 
 /// A test leader whose filter jobs run only on demand.
 struct Filtering {
@@ -47,8 +47,11 @@ impl Filtering {
         let partition = FetchPartition {
             fetch_offset: Offset(from),
             partition_max_bytes: 30_000,
-            key_filter: KeyFilter {
-                prefix: Some(Bytes::copy_from_slice(prefix)),
+            options: FetchOptions {
+                key_filter: KeyFilter {
+                    prefix: Some(Bytes::copy_from_slice(prefix)),
+                    ..Default::default()
+                },
                 ..Default::default()
             },
             ..Default::default()
@@ -61,10 +64,13 @@ impl Filtering {
         let partition = FetchPartition {
             fetch_offset: Offset(from),
             partition_max_bytes: 4 << 20,
-            key_filter: KeyFilter {
-                prefix: Some(prefix.into()),
-                wanted_end: end,
-                skips_replaced: true,
+            options: FetchOptions {
+                key_filter: KeyFilter {
+                    prefix: Some(prefix.into()),
+                    wanted_end: end,
+                    skips_replaced: true,
+                    ..Default::default()
+                },
                 ..Default::default()
             },
             ..Default::default()

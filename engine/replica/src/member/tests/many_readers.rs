@@ -2,7 +2,7 @@
 
 use super::*;
 use quorate_format::{Codec, Decompressor, batches, compress_batch};
-use quorate_wire::fetch::KeyFilter;
+use quorate_wire::fetch::{FetchOptions, KeyFilter};
 
 /// A Fetch response: its connection, the offsets of its records, and its `next_offset`.
 type Delivery = (u64, Vec<i64>, i64);
@@ -37,8 +37,11 @@ impl Leader {
         let partition = FetchPartition {
             fetch_offset: Offset(from),
             partition_max_bytes: 1 << 20,
-            key_filter: KeyFilter {
-                prefix: prefix.map(Bytes::copy_from_slice),
+            options: FetchOptions {
+                key_filter: KeyFilter {
+                    prefix: prefix.map(Bytes::copy_from_slice),
+                    ..Default::default()
+                },
                 ..Default::default()
             },
             ..Default::default()

@@ -64,7 +64,8 @@ impl RaftLoop {
                     self.telemetry.on_answer(&response);
                     self.controller_connections.respond(origin, &response);
                 }
-                Routed::Other(request) if self.serve_speed_probe(now, origin, &request) => {}
+                Routed::Other(ApiRequest::SpeedProbe(probe))
+                    if self.serve_speed_probe(now, origin, &probe) => {}
                 Routed::Other(mut request) => {
                     self.serve_client_request(now, Lane::Controllers, origin, &mut request);
                 }

@@ -6,7 +6,8 @@ use quorate_net::connection_set::{ConnectionSet, Origin};
 use quorate_net::raft_wire;
 use quorate_raft::{CpuUsage, HostLoad};
 use quorate_replica::Now;
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::ApiResponse;
+use quorate_wire::speed_probe::SpeedProbeRequest;
 use std::ops::Range;
 
 /// The forwarding ids that stand for probes. The client service counts up from 1, and the agent of
@@ -64,17 +65,15 @@ impl RaftLoop {
         }
     }
 
-    /// Responds to `request` if it is a probe, and returns whether it did.
+    /// Responds to a probe if this node has measurements to report, and returns whether it did.
     #[inline(never)]
     pub(super) fn serve_speed_probe(
         &mut self,
         now: Now,
         origin: Origin,
-        request: &ApiRequest,
+        request: &SpeedProbeRequest,
     ) -> bool {
-        let Some(probe) = raft_wire::speed_probe_from_wire(request) else {
-            return false;
-        };
+        let probe = raft_wire::speed_probe_from_wire(request);
         let Some(report) = self.quorum_member.replica.on_speed_probe(now, &probe) else {
             return false;
         };
