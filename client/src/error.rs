@@ -1,8 +1,8 @@
 //! Client errors, which identify the server, API and error code involved.
 
-use crate::outbound::{OutboundError, UnsupportedVersion};
 use crate::sentence::debug_as_display;
 use quorate_format::FailedCondition;
+use quorate_net::outbound::{OutboundError, UnsupportedVersion};
 use quorate_types::ErrorCode;
 use quorate_wire::ApiKey;
 use std::time::Duration;

@@ -72,13 +72,8 @@
 //! The client reports reconnects as `tracing` events.
 #![forbid(unsafe_code)]
 
-#[cfg(feature = "access")]
-#[doc(hidden)]
-pub mod access;
 mod append_results;
 mod appender;
-#[doc(hidden)]
-pub mod blocking_client;
 mod bootstrap;
 mod client;
 mod clock;
@@ -95,15 +90,12 @@ mod lease;
 mod lock;
 mod lookup;
 mod options;
-#[doc(hidden)]
-pub mod outbound;
 mod outcomes;
 mod pipeline;
 mod pool;
 mod producer;
 mod quorum_info;
 mod records;
-mod released;
 mod renewal;
 mod replica_set;
 mod replicas;
@@ -142,16 +134,14 @@ pub use error::{Address, ClientError};
 pub use key_error::KeyError;
 pub use lock::{Lock, LockOwner, LockOwners, Registration};
 pub use options::ClientOptions;
-pub use outbound::{OutboundError, UnsupportedVersion};
 pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};
 pub use quorate_format::{BatchBuilder, BatchError, FailedCondition, Header, NewRecord, Record};
+pub use quorate_net::outbound::{OutboundError, UnsupportedVersion};
 pub use quorate_security::{ClientSecurity, Files, SecurityError};
 pub use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 pub use quorate_wire::{ApiKey, ListenerKind, describe_cluster, describe_quorum};
 pub use quorum_info::{QuorumInfo, ReplicaInfo, TargetInfo, TargetWait};
 pub use records::{batch, read_records};
-#[doc(hidden)]
-pub use released::describe_client;
 pub use renewal::Renewal;
 pub use run::run;
 pub use search::Search;

@@ -6,9 +6,9 @@
 use crate::clock::BootInstant;
 use crate::error::{Address, ClientError};
 use crate::lookup::DnsLookups;
-use crate::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
 use crate::stream::Stream;
 use crate::transfer::{LinkEstimate, TransferProgress};
+use quorate_net::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
 use quorate_security::{Channel, ClientSecurity, SecurityError};
 use quorate_types::Offset;
 use quorate_wire::api_versions::ApiVersionsRequest;
@@ -344,7 +344,7 @@ impl Transport {
         }
     }
 
-    fn protocol_error(&self, error: crate::outbound::OutboundError) -> ClientError {
+    fn protocol_error(&self, error: quorate_net::outbound::OutboundError) -> ClientError {
         ClientError::Protocol {
             address: self.address.clone(),
             error,

@@ -34,10 +34,10 @@ mod traffic;
 pub use event::PeerEvent;
 pub use traffic::{Total, Traffic};
 
+use crate::outbound::LastResponse;
 use crate::raft_wire::{self, FetchTemplate, Identity};
 use announcement::PendingVoterUpdate;
 use link::{Link, LinkState};
-use quorate_client::outbound::LastResponse;
 use quorate_raft::{
     Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Raft, Request, RequestFailure,
     RequestId, Response, SenderMetadata,

@@ -2,7 +2,7 @@
 
 use super::session::Topic;
 use crate::measure::Outcome;
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::NodeId;
 use quorate_security::ClientSecurity;
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};

@@ -2,7 +2,7 @@
 
 use crate::measure::Outcome;
 use bytes::Bytes;
-use quorate_client::outbound::Outbound;
+use quorate_net::outbound::Outbound;
 use quorate_raft::ErrorCode;
 use quorate_security::{ClientSecurity, Speaker};
 use quorate_wire::produce::{

@@ -2,7 +2,7 @@
 //! chunks.
 
 use crate::source::FuzzInput;
-use quorate_client::outbound::Outbound;
+use quorate_net::outbound::Outbound;
 use quorate_net::{Connection, Inbound, Limits};
 use quorate_security::Channel;
 use quorate_wire::{ApiKey, ApiResponse, ListenerKind};

@@ -14,16 +14,15 @@ use crate::replica::{
 };
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
-use quorate_client::ClientSecurity;
-use quorate_client::blocking_client::BlockingClient;
-use quorate_client::describe_client::LeaderClient;
 use quorate_format::BatchInfo;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, Epoch, ErrorCode, Generation, Holder,
     Introduction, NodeId, Offset, OffsetAndEpoch, Outputs, Peer, Raft, Request, RequestId,
     RequestToken, Response, Role,
 };
+use quorate_security::ClientSecurity;
 use quorate_storage::{
     DerivedState, LogCommand, LoggedSet, ProducerBatch, ProducerLimits, ReadError, ReadPlan,
     SegmentIndex, SegmentRepair, SnapshotRead, StampedBatch, StateAt, sequence_after,
@@ -31,7 +30,6 @@ use quorate_storage::{
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use quorate_wire::problems::Problems;
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -396,15 +394,7 @@ impl Forward {
 /// An uninhabited type kept for compatibility. DescribeQuorum is sent to the leader as a
 /// [`Forward`].
 #[derive(Debug)]
-pub struct LeaderQuestion(Infallible);
-
-#[doc(hidden)]
-impl LeaderQuestion {
-    #[must_use]
-    pub fn ask(&self, _: &mut LeaderClient) -> Option<DescribeQuorumPartitionResponse> {
-        match self.0 {}
-    }
-}
+pub enum LeaderQuestion {}
 
 pub fn random_u64() -> io::Result<u64> {
     Ok(getrandom::u64()?)

@@ -1,6 +1,6 @@
 //! Identifies client libraries that need special handling, from their ApiVersions requests.
 
-use quorate_client::outbound::SOFTWARE_NAME;
+use crate::outbound::SOFTWARE_NAME;
 use quorate_wire::ApiRequest;
 use quorate_wire::api_versions::ApiVersionsRequest;
 

@@ -5,7 +5,7 @@ use super::link::{ForwardQueue, Link, LinkState, new_socket};
 use super::{
     OP_CONNECT, OWN_ALLOCATION_RESPONSE_BYTES_MIN, Peers, RECEIVE_BUFFER_BYTES, USER_DATA_OP_SHIFT,
 };
-use quorate_client::outbound::Outbound;
+use crate::outbound::Outbound;
 use quorate_raft::{Endpoint, Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
 use quorate_security::ClientLogin;

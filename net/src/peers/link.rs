@@ -1,8 +1,8 @@
 //! One link to another node, and what is sent on it.
 
 use super::distance::SetupTimer;
+use crate::outbound::Outbound;
 use crate::raft_wire::{self, Identity};
-use quorate_client::outbound::Outbound;
 use quorate_raft::{
     DiskTrouble, Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId,
     SenderMetadata,

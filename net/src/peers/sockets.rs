@@ -2,7 +2,7 @@
 
 use super::speed_probes::SPEED_PROBE_PEER_ID;
 use super::{OP_RECEIVE, OP_SEND, PeerEvent, Peers, USER_DATA_OP_SHIFT};
-use quorate_client::outbound::LastResponse;
+use crate::outbound::LastResponse;
 use quorate_raft::{Instant, RequestFailure};
 use quorate_ring::Ring;
 use std::io;

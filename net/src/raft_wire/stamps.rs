@@ -7,7 +7,7 @@
 //! - From 0.3.0 on, every stamp has the highest log version that its sender reads.
 //! - Earlier releases send no stamps, just like Kafka. Their handshakes tell them apart.
 
-use quorate_client::outbound::{Outbound, SOFTWARE_NAME};
+use crate::outbound::{Outbound, SOFTWARE_NAME};
 use quorate_raft::{
     Epoch, EpochChecksum, FirstBatchFingerprint, HistoryId, LOG_VERSION_EXPIRY, LogLineage, Offset,
     OffsetAndEpoch, QuorumNameHashes, RestoreGapState, SenderMetadata,

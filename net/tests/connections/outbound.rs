@@ -1,7 +1,7 @@
 //! Tests the client side of a connection against Quorate's server side, and against older or
 //! misbehaving peers.
 
-use quorate_client::outbound::{Outbound, OutboundError, UnsupportedVersion};
+use quorate_net::outbound::{Outbound, OutboundError, UnsupportedVersion};
 use quorate_net::{Connection, Inbound, Limits};
 use quorate_raft::ErrorCode;
 use quorate_wire::api_versions::{ApiVersion, ApiVersionsResponse};

@@ -1,7 +1,7 @@
 //! Tests for TLS, SASL and ACLs that connect a client and a server in memory. They check which
 //! clients are admitted and which errors each side reports.
 
-use quorate_client::outbound::Outbound;
+use quorate_net::outbound::Outbound;
 use quorate_net::{Connection, ConnectionError, Limits};
 use quorate_raft::{Endpoint, ErrorCode, Instant};
 use quorate_security::*;

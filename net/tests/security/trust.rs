@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_methods)] // tests wait for real sockets and a real expiry
 
 use super::*;
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_net::connection_set::{
     AnswerBudget, ConnectionCount, ConnectionSet, RequestBudget, SetLimits,
 };

@@ -3,8 +3,8 @@
 use super::{Receipts, Spec, monotonic_ns, own_prefix};
 use crate::clients::TOPIC;
 use crate::measure::Outcome;
-use quorate_client::outbound::Outbound;
 use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, batches, keyed_records};
+use quorate_net::outbound::Outbound;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::fetch::{FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic};
 use quorate_wire::metadata::MetadataRequest;

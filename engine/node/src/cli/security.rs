@@ -17,8 +17,8 @@ pub(super) use copy::copy_user_and_acl_files;
 pub(super) use log::migrate_files_to_log;
 use nodes::list_from_any_node;
 use quorate_client::Client;
-use quorate_client::access::{exactly, list_rules, list_users, listed_user};
 use quorate_format::wall_clock::unix_secs;
+use quorate_net::access::{exactly, list_rules, list_users, listed_user};
 use quorate_properties::decode_text;
 use quorate_security::change::user_changes_from_request;
 use quorate_security::{

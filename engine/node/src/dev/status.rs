@@ -3,7 +3,7 @@
 //! Polling has its own thread, because a suspended or dead voter responds late or never. The thread
 //! only forwards the results to the supervisor.
 
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{Endpoint, Offset};
 use quorate_security::ClientSecurity;
 pub(super) use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse as QuorumStatus;

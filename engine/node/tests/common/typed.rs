@@ -1,7 +1,7 @@
 //! Single typed requests in their newest version, without retries.
 
 use super::{TOPIC, WAIT_TIMEOUT, wait_for};
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_testbed::Voters;
 use quorate_wire::offset_commit::{

@@ -6,8 +6,8 @@
 mod quorum;
 
 use crate::common::{CommandResult, WAIT_TIMEOUT, get, quorate, read_all, s, scrape, wait_for};
-use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
+use quorate_net::blocking_client::BlockingClient;
 use quorate_security::ClientSecurity;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use quorum::{Quorum, add, commit, count, counter, fill, read};

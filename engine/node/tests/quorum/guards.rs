@@ -7,9 +7,9 @@ use crate::common::{
     assert_refused, call, fixed_voter, fixed_voters, get, quorate, run, s, scrape, scratch_dir,
     voters, wait_for,
 };
-use quorate_client::access::check_node_identity;
-use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use quorate_net::access::check_node_identity;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{DirectoryId, ErrorCode};
 use quorate_security::ClientSecurity;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};

@@ -3,7 +3,7 @@
 use crate::common::{TestResult, call, commit_offset, committed_offset, voters};
 use crate::quorum::logged_access::{create, log_in, quorum_with_access_in_log, rules};
 use crate::quorum::restoring::run_client;
-use quorate_client::access::exactly;
+use quorate_net::access::exactly;
 use quorate_raft::ErrorCode;
 use quorate_wire::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
 use quorate_wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};

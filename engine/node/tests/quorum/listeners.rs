@@ -6,7 +6,7 @@ use crate::common::{
     Dev, FailureDetection, PROBE_VALUE, RawClient, TOPIC, TestResult, WAIT_TIMEOUT, batch, call,
     fault_voters, fixed_voters, pause, quorate, scratch_dir, voters, wait_for,
 };
-use quorate_client::access::ask;
+use quorate_net::access::ask;
 use quorate_raft::{Epoch, Offset};
 use quorate_testbed::Voters;
 use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerProcess};

@@ -10,8 +10,8 @@ use crate::common::{
 use crate::quorum::histories::format_anew;
 use crate::quorum::older_releases::{THIRD, release, switch, voters_running};
 use crate::quorum::restoring::{SMALL, compact_past, restore, run_client, save, upgrade};
-use quorate_client::access::{exactly, list_rules, list_users};
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::access::{exactly, list_rules, list_users};
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_security::{ClientSecurity, Credential, Hash, Rule, parse_rules};
 use quorate_testbed::VotersBuilder;

@@ -5,7 +5,7 @@ use crate::common::{
     AuthMethod, Secured, TOPIC, TestResult, WAIT_TIMEOUT, call, run, voters, wait_for,
 };
 use crate::quorum::transfer::ensure_leader;
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_testbed::{Voters, VotersBuilder};
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};

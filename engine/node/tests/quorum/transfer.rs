@@ -5,7 +5,7 @@ use crate::common::{
     Background, CommandResult, FailureDetection, Load, RawClient, Record, TestResult, WAIT_TIMEOUT,
     batch, read_all, run, stop_and_compare, voters, wait_for,
 };
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_security::ClientSecurity;
 use quorate_testbed::Voters;
 use quorate_wire::ApiResponse;

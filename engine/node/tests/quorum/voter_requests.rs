@@ -5,7 +5,7 @@ use crate::common::{
     FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, run, voters, wait_for,
 };
 use crate::quorum::transfer::ensure_leader;
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 use quorate_testbed::Voters;
 use quorate_wire::add_raft_voter::AddRaftVoterRequest;

@@ -23,8 +23,8 @@ const PACKAGES: &[(&str, &str)] = &[
     ("storage/archive", "quorate-archive"),
     ("net/wire", "quorate-wire"),
     ("net/security", "quorate-security"),
-    ("client", "quorate-client"),
     ("net", "quorate-net"),
+    ("client", "quorate-client"),
     ("engine/replica", "quorate-replica"),
     ("engine/state", "quorate-state"),
     ("engine/config", "quorate-config"),
@@ -89,7 +89,15 @@ const PARTS: &[(&str, &[&str])] = &[
     ),
     (
         "net",
-        &["connection_set", "peers", "raft_wire", "connection"],
+        &[
+            "connection_set",
+            "peers",
+            "raft_wire",
+            "connection",
+            "access",
+            "blocking_client",
+            "outbound",
+        ],
     ),
     (
         "storage",

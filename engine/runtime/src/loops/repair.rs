@@ -1,6 +1,6 @@
 //! Repairs the log with the records and snapshots of other voters.
 
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_net::raft_wire::{
     Identity, repair_request, request_to_wire, response_compatibility_stamp, response_from_wire,
     set_request_compatibility_stamp,

@@ -5,9 +5,9 @@
 use super::error::ServerError;
 use super::opened::LoadedState;
 use crate::clone_marker;
-use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::write_durably;
 use quorate_config::{ServerConfig, parse_remote};
+use quorate_net::blocking_client::BlockingClient;
 use quorate_net::raft_wire::process_from_wire;
 use quorate_raft::{DirectoryId, Endpoint, Introduction, NodeId, ReplicaKey, new_process_start_id};
 use quorate_replica::replica::{OldAddresses, StartingNode, voters_record};

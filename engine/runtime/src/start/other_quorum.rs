@@ -7,9 +7,9 @@
 
 use super::error::ServerError;
 use crate::loops::raft_loop::LoopError;
-use quorate_client::blocking_client::BlockingClient;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::FROM_QUORUM;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_net::raft_wire::ENDPOINT_TYPE_CONTROLLER;
 use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::replica::voters_record;

@@ -5,8 +5,8 @@
 //! been deposed therefore keeps receiving reads, and must not answer them with stale data.
 
 use super::verifier::Verifier;
-use quorate_client::blocking_client::BlockingClient;
 use quorate_format::wall_clock::unix_ms;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_sim::internal::{Batches, Produced, Rng, Violation};
 use quorate_storage::sequence_after;

@@ -2,7 +2,7 @@
 
 use super::clients::NodeIdAndPort;
 use super::verifier::Verifier;
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::{NodeId, Offset};
 use quorate_testbed::TOPIC;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;

@@ -6,7 +6,7 @@
 use crate::clients::leader::{self, Leader};
 use crate::measure::Outcome;
 use quorate_client::UnsupportedVersion;
-use quorate_client::blocking_client::BlockingClient;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, NODE_RESOURCE, TOPIC_RESOURCE,

@@ -4,9 +4,9 @@ use crate::cli::CliError;
 use crate::cli::args::{BootstrapAddresses, CopyArgs};
 use crate::cli::connect::client_security;
 use crate::cli::output::print_lines;
-use quorate_client::access::{ask, fetch_user_and_acl_files};
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use quorate_net::access::{ask, fetch_user_and_acl_files};
 use quorate_security::{
     ClientSecurity, SecurityError, install_security_file, load_node_client_security,
 };

@@ -6,7 +6,7 @@ use crate::cli::advice::join_errors;
 use crate::cli::args::Bootstrap;
 use crate::cli::connect::client_security;
 use crate::cli::output::print_lines;
-use quorate_client::access::{Listed, ask, change_node, list_rules, list_users, listed};
+use quorate_net::access::{Listed, ask, change_node, list_rules, list_users, listed};
 use quorate_raft::NodeId;
 use quorate_security::{Change, SecurityError, UserChange};
 use quorate_wire::ApiRequest;

@@ -6,7 +6,7 @@ use crate::cli::connect::{
     client_options, client_security, connect, run_client_command as run_on_quorum,
 };
 use crate::logging;
-use quorate_client::access::{Listed, ask, check_node_identity, listed};
+use quorate_net::access::{Listed, ask, check_node_identity, listed};
 use quorate_raft::NodeId;
 use quorate_security::SecurityError;
 use quorate_wire::ApiRequest;

@@ -7,7 +7,7 @@
 use crate::common::{TestResult, WAIT_TIMEOUT, fixed_voter, wait_for};
 use crate::interop::kafka::quorum::{RAFT_CLUSTER_ID, RAFT_TOPIC, RAFT_TOPIC_ID};
 use crate::interop::toolchain::{Toolchain, with};
-use quorate_client::outbound::Outbound;
+use quorate_net::outbound::Outbound;
 use quorate_raft::{Epoch, NodeId, Offset};
 use quorate_testbed::{Voters, VotersBuilder};
 use quorate_wire::{

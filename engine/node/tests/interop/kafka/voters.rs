@@ -7,8 +7,8 @@ use crate::common::{
 use crate::interop::kafka::metadata::{Kafka, kafka_with_observer};
 use crate::interop::kafka::quorum::{Kind, Quorum};
 use crate::interop::toolchain::{Ready, Toolchain, with};
-use quorate_client::blocking_client::BlockingClient;
 use quorate_config::uuid;
+use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::DirectoryId;
 use quorate_testbed::Voters;
 use quorate_wire::add_raft_voter::AddRaftVoterRequest;

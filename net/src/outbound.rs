@@ -152,7 +152,6 @@ pub struct Outbound {
 ///
 /// Consecutive Fetch responses usually differ only in their records and a few integer fields, such
 /// as the high watermark. In that case, only those fields are updated.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LastResponse {
     /// The decoded response. Callers may take its records or the whole value, but must not modify
@@ -223,7 +222,6 @@ impl Outbound {
     }
 
     /// See [`ClientLogin::is_password_hash_pending`].
-    #[doc(hidden)]
     pub fn is_password_hash_pending(&self) -> bool {
         self.login
             .as_ref()
@@ -322,13 +320,11 @@ impl Outbound {
     }
 
     /// Returns the buffer of received bytes.
-    #[doc(hidden)]
     pub fn input(&mut self) -> &mut FrameReader {
         &mut self.input
     }
 
     /// Decodes the next response into `last`, reusing its memory, and returns the correlation id.
-    #[doc(hidden)]
     pub fn read_response(&mut self, last: &mut LastResponse) -> Result<Option<i32>, OutboundError> {
         while let Some(frame) = self.input.next_frame()? {
             let is_like = |asked: &mut InFlightRequest| {
@@ -406,7 +402,6 @@ impl Outbound {
     }
 
     /// Queues a Fetch request from a template that was encoded in `version`.
-    #[doc(hidden)]
     pub fn enqueue_from_template(
         &mut self,
         template: &MessageTemplate,

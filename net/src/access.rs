@@ -206,7 +206,6 @@ pub fn ask(
 ///
 /// # Errors
 /// Fails if the node does not respond or is a different node.
-#[doc(hidden)]
 pub fn check_node_identity(
     address: &(String, u16),
     cluster: &DescribeClusterResponse,
@@ -260,7 +259,6 @@ fn no_response_error(error: io::Error) -> SecurityError {
 ///
 /// # Errors
 /// Fails if the node does not respond or rejects the request.
-#[doc(hidden)]
 pub fn fetch_user_and_acl_files(
     address: &(String, u16),
     security: &ClientSecurity,
