@@ -11,13 +11,9 @@
 //! The end of the compacted part that a response reports is not such a bound, because the node may
 //! have read a newer snapshot.
 //!
-//! Three kinds of response prove less, so that the leader must confirm a list that has used them:
-//!
-//! - A node before release 0.7.0 does not say whether it has read a snapshot. In a first round, it
-//!   also sends deleted values, whose tombstones a newer node would leave out.
-//! - After a very large write, the index of a node can hide values for records that are not
-//!   committed, and that an election can undo. A node of release 0.7.0 does not report that.
-//! - A restarted node of those releases cannot show that its log was not rolled back.
+//! After a very large write, the index of a node can hide values for records that are not
+//! committed, and that an election can undo. The response says so, and the leader must then confirm
+//! the list.
 
 use crate::session::{FetchSpec, FetchedRecords};
 use quorate_types::Offset;
@@ -41,21 +37,11 @@ impl Consistency {
         if (fetched.committed_end.as_ref()).is_some_and(|end| end.offset >= self.consistent_from) {
             self.consistent_from = self.consistent_from.min(data_end);
         }
-        if skips_replaced || fetched.is_compacted == Some(true) {
+        if skips_replaced || fetched.is_compacted {
             self.consistent_from = self.consistent_from.max(data_end);
         }
-        self.needs_confirmation |= fetched.is_compacted.is_none()
-            || skips_replaced && (fetched.has_uncommitted_skips || fetched.committed_end.is_none())
-            || may_be_rolled_back(spec, fetched);
+        self.needs_confirmation |= skips_replaced && fetched.has_uncommitted_skips;
     }
-}
-
-/// Returns whether the node has restarted since the reader's last response, and has not compared
-/// its log with the one that the reader has seen.
-pub(crate) fn may_be_rolled_back(spec: &FetchSpec, fetched: &FetchedRecords) -> bool {
-    spec.last_seen.as_ref().is_some_and(|seen| {
-        seen.at < fetched.node_started_by && (seen.end.is_none() || fetched.committed_end.is_none())
-    })
 }
 
 #[cfg(test)]
@@ -63,11 +49,9 @@ mod tests {
     use super::*;
     use crate::clock::BootInstant;
     use crate::outcomes::FetchResult;
-    use crate::session::SeenLog;
     use quorate_wire::fetch::CommittedEnd;
-    use std::time::Duration;
 
-    /// Returns a response of this release from a log that ends with one control record.
+    /// Returns a response from a log that ends with one control record.
     fn response(data_end: i64, is_compacted: bool) -> FetchedRecords {
         FetchedRecords {
             result: FetchResult {
@@ -76,7 +60,7 @@ mod tests {
                 log_start: Offset(0),
             },
             filter_end_offset: Offset(-1),
-            is_compacted: Some(is_compacted),
+            is_compacted,
             log_history_id: 1,
             replica_lag: None,
             record_age: None,
@@ -111,28 +95,17 @@ mod tests {
     }
 
     #[test]
-    fn older_releases_and_uncommitted_skips_need_a_confirmation() {
-        let needs = |change: fn(&mut FetchSpec, &mut FetchedRecords)| {
+    fn only_a_first_round_with_uncommitted_skips_needs_a_confirmation() {
+        let needs_confirmation = |skips_replaced, has_uncommitted_skips| {
             let (mut spec, mut fetched) = (FetchSpec::new(Offset(0), 0, 0), response(9, false));
-            change(&mut spec, &mut fetched);
+            spec.filter.skips_replaced = skips_replaced;
+            fetched.has_uncommitted_skips = has_uncommitted_skips;
             let mut state = Consistency::default();
             state.on_response(&spec, &fetched);
             state.needs_confirmation
         };
-        assert!(!needs(|_, fetched| fetched.committed_end = None));
-        assert!(needs(|_, fetched| fetched.is_compacted = None));
-        assert!(needs(|spec, fetched| {
-            (spec.filter.skips_replaced, fetched.committed_end) = (true, None);
-        }));
-        assert!(needs(|spec, fetched| {
-            (spec.filter.skips_replaced, fetched.has_uncommitted_skips) = (true, true);
-        }));
-        assert!(needs(|spec, fetched| {
-            spec.last_seen = Some(SeenLog {
-                at: fetched.node_started_by - Duration::from_secs(1),
-                end: fetched.committed_end.take(),
-                history_id: None,
-            });
-        }));
+        assert!(needs_confirmation(true, true));
+        assert!(!needs_confirmation(true, false));
+        assert!(!needs_confirmation(false, true));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::clock::BootInstant;
 use crate::connector::Connector;
-use crate::consistency::{Consistency, may_be_rolled_back};
+use crate::consistency::Consistency;
 use crate::entries::Change;
 use crate::error::ClientError;
 use crate::fetcher::{Fetcher, LONG_POLL_MS};
@@ -38,10 +38,12 @@ pub(crate) struct LogCursor {
     undecoded_batches: Bytes,
     /// The offset up to which the node has filtered the last response.
     filter_end_offset: Offset,
-    /// Whether the last response may lack overwritten values. Only a watch finds that out.
+    /// Whether the last response may lack overwritten values.
     is_compacted: bool,
     /// Whether such a response is an error.
     pub(crate) fails_on_compaction: bool,
+    /// Whether the cursor has finished a list, and keeps that copy of the keys current.
+    continues_list: bool,
     consistency: Consistency,
     /// The number by which the cursor ranks the replicas, or `None` if it needs the leader.
     replica_seed: Option<u64>,
@@ -69,6 +71,7 @@ impl LogCursor {
             filter_end_offset: from,
             is_compacted: false,
             fails_on_compaction: false,
+            continues_list: false,
             consistency: Consistency::default(),
             replica_seed: None,
             replica_lag: Duration::ZERO,
@@ -97,7 +100,6 @@ impl LogCursor {
     /// have removed some of them. `log` is the leader's current state.
     pub(crate) fn for_watch(prefix: &[u8], from: Offset, log: &GetKeyResponse) -> Self {
         let mut cursor = Self::for_key_prefix(prefix, from, Offset(0));
-        cursor.next_fetch.detects_compaction = true;
         cursor.initial_log_start = Some(log.earliest);
         cursor
     }
@@ -117,10 +119,10 @@ impl LogCursor {
 
     /// Turns the cursor of a list, which equals the log at `end`, into one over later changes.
     pub(crate) fn continue_after_list(&mut self, end: Offset) {
-        self.consistency = Consistency::default();
+        (self.continues_list, self.consistency) = (true, Consistency::default());
         let fetch = &mut self.next_fetch;
         (fetch.from_offset, fetch.max_wait_ms) = (end, LONG_POLL_MS);
-        (fetch.detects_compaction, fetch.replica_seed) = (true, self.replica_seed);
+        fetch.replica_seed = self.replica_seed;
         fetch.tombstones_needed_from = Some(end);
         fetch.last_seen.get_or_insert(SeenLog {
             at: self.last_response_at,
@@ -261,11 +263,10 @@ impl LogCursor {
         // briefly.
         let log_start = fetched.result.log_start;
         let has_lost_keys = *self.initial_log_start.get_or_insert(log_start) < log_start;
-        self.is_compacted = fetched.is_compacted.unwrap_or(false);
+        self.is_compacted = fetched.is_compacted;
         let fetch = &self.next_fetch;
         // A compaction hides a rollback, which the length of the log would otherwise show.
-        let is_copy_in_doubt = fetch.detects_compaction
-            && fetch.options.requires_seen_end
+        let is_copy_in_doubt = self.continues_list
             && (self.is_compacted || !self.is_consistent())
             && may_be_rolled_back(fetch, fetched);
         if has_lost_keys || is_copy_in_doubt || self.is_compacted && self.fails_on_compaction {
@@ -276,13 +277,12 @@ impl LogCursor {
             return Err(KeyError::ListAgain(self.position()));
         }
         self.consistency.on_response(fetch, fetched);
-        let stays_at_leader = self.needs_confirmation() && !fetch.detects_compaction;
-        self.next_fetch.replica_seed = self.replica_seed.filter(|_| !stays_at_leader);
+        self.next_fetch.replica_seed = self.replica_seed.filter(|_| !self.needs_confirmation());
         Ok(true)
     }
 
     /// Decodes the next changes. It filters by the prefix again, because a node may return extra
-    /// records and older releases ignore the prefix.
+    /// records.
     pub(crate) fn decode_changes(&mut self) -> Result<Vec<Change>, BatchError> {
         let prefix = std::mem::take(&mut self.key_prefix);
         let changes = self.decode(|record| {
@@ -329,6 +329,13 @@ impl LogCursor {
         (self.undecoded_batches, self.next_fetch.from_offset) = (rest, position);
         Ok(decoded)
     }
+}
+
+/// Returns whether the node has restarted since the reader's last response, and the reader had no
+/// end of the log that the node could compare with its own.
+fn may_be_rolled_back(spec: &FetchSpec, fetched: &FetchedRecords) -> bool {
+    let seen = spec.last_seen.as_ref();
+    seen.is_some_and(|seen| seen.at < fetched.node_started_by && seen.end.is_none())
 }
 
 fn is_out_of_range(error: &ClientError) -> bool {

@@ -9,7 +9,7 @@ use crate::successor::NewLeaderDetector;
 use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
 use bytes::Bytes;
-use quorate_format::{Decompressor, EXPIRY_OFF_MESSAGE, TTL_HEADER};
+use quorate_format::{TTL_HEADER, is_condition_header};
 use quorate_types::{ErrorCode, NodeId, Offset};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::{
@@ -45,8 +45,6 @@ pub(crate) struct FetchSpec {
     pub(crate) tombstones_needed_from: Option<Offset>,
     pub(crate) filter: KeyFilter,
     pub(crate) options: ReadOptions,
-    /// Whether the reader must know if the response comes from the compacted part of the log.
-    pub(crate) detects_compaction: bool,
     /// What the reader has seen of the log, if it must notice a rollback.
     pub(crate) last_seen: Option<SeenLog>,
     /// The number by which the reader ranks the replicas, or `None` if it needs the leader.
@@ -62,7 +60,7 @@ pub(crate) struct FetchSpec {
 pub(crate) struct SeenLog {
     /// A time that is not later than the response.
     pub(crate) at: BootInstant,
-    /// The end of the committed log, which releases up to 0.7.0 do not report.
+    /// The end of the committed log, unless the reader has had no response that reports it.
     pub(crate) end: Option<CommittedEnd>,
     /// The only history whose log is compared with `end`, if the reader notices a restore itself.
     pub(crate) history_id: Option<i64>,
@@ -77,7 +75,6 @@ impl FetchSpec {
             tombstones_needed_from: None,
             filter: KeyFilter::default(),
             options: ReadOptions::default(),
-            detects_compaction: false,
             last_seen: None,
             replica_seed: None,
         }
@@ -88,8 +85,8 @@ pub(crate) struct FetchedRecords {
     pub(crate) result: FetchResult,
     /// The offset up to which the server has filtered the records, or -1.
     pub(crate) filter_end_offset: Offset,
-    /// Whether the server has read compacted records, if that is known.
-    pub(crate) is_compacted: Option<bool>,
+    /// Whether the server has read compacted records for a Fetch with a key prefix.
+    pub(crate) is_compacted: bool,
     pub(crate) log_history_id: i64,
     /// The time since the responding replica last had all committed records, or `None` if the
     /// leader has responded.
@@ -98,7 +95,7 @@ pub(crate) struct FetchedRecords {
     pub(crate) record_age: Option<Duration>,
     /// The offset from which TTLs count, if the Fetch has asked for an age and expiry is on.
     pub(crate) expiry_start: Option<Offset>,
-    /// The end of the server's committed log, if the server reports it.
+    /// The end of the server's committed log, if the Fetch has asked for it. Kafka reports none.
     pub(crate) committed_end: Option<CommittedEnd>,
     /// Whether a list may lack a value because of a record that is not committed yet.
     pub(crate) has_uncommitted_skips: bool,
@@ -156,7 +153,8 @@ impl Session {
         Ok(())
     }
 
-    /// Returns whether the leader understands [`quorate_format::set_dedup_floor_offset`].
+    /// Returns whether the leader understands [`quorate_format::set_dedup_floor_offset`]. Kafka's
+    /// brokers do not.
     pub(crate) fn supports_dedup_floor(&self) -> bool {
         self.transport.server_hints().committed_offset.is_some()
     }
@@ -175,18 +173,12 @@ impl Session {
     }
 
     pub(crate) fn queue_append(&mut self, batch: Bytes) -> Result<(), ClientError> {
-        // A leader of an older release would store the batch without a check.
-        self.require_key_api_support(|| {
-            Decompressor::new()
-                .validate_and_summarize(&batch, u64::MAX)
-                .is_ok_and(|found| found.has_condition_headers)
-        })?;
-        self.require_expiry_support(|| has_header(&batch, |name| name == TTL_HEADER.as_bytes()))?;
+        self.require_key_api(|| has_header(&batch, is_condition_or_ttl_header))?;
         self.transport.queue_request(&self.produce_request(batch))
     }
 
     pub(crate) fn queue_renewal(&mut self, batch: &RenewalBatch) -> Result<(), ClientError> {
-        self.require_expiry_support(|| true)?;
+        self.require_key_api(|| true)?;
         let request = RenewalRequest {
             topic: self.topic.as_str().into(),
             topic_id: self.topic_id,
@@ -211,17 +203,8 @@ impl Session {
         Ok(refusals)
     }
 
-    /// Fails like a leader without expiry if this one would store a TTL and ignore it.
-    fn require_expiry_support(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
-        if self.transport.server_hints().checks_ttls || !is_needed() {
-            return Ok(());
-        }
-        let text = EXPIRY_OFF_MESSAGE.to_owned();
-        self.check_error_code(ApiKey::ApiVersions, ErrorCode::POLICY_VIOLATION, Some(text))
-    }
-
     pub(crate) fn queue_get_key(&mut self, key: Option<Bytes>) -> Result<(), ClientError> {
-        self.require_key_api_support(|| true)?;
+        self.require_key_api(|| true)?;
         let topic = self.topic.clone();
         self.transport
             .queue_request(&GetKeyRequest { topic, key }.into())
@@ -236,12 +219,14 @@ impl Session {
         Ok(found)
     }
 
-    fn require_key_api_support(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
-        if self.transport.supports_api(ApiKey::GetKey) || !is_needed() {
+    /// Fails if the request `uses_key_api` and the server lacks that API. Such a server would not
+    /// fail itself, but ignore a condition or a TTL, or return a list that is incomplete.
+    fn require_key_api(&self, uses_key_api: impl FnOnce() -> bool) -> Result<(), ClientError> {
+        if self.transport.has_key_api() || !uses_key_api() {
             return Ok(());
         }
-        let text = "this leader has no conditions and no reads by key. Upgrade all nodes to \
-                    release 0.3.0 or later";
+        let text = "reads by key, conditions, TTLs and locks need Quorate 0.8.0 or later, but this \
+                    server runs an older release or Kafka. Upgrade the nodes before their clients";
         self.check_error_code(
             ApiKey::ApiVersions,
             ErrorCode::UNSUPPORTED_VERSION,
@@ -290,15 +275,7 @@ impl Session {
         self.queue_fetch(spec)?;
         let wait = Duration::from_millis(spec.max_wait_ms.max(0).unsigned_abs().into());
         let response = self.await_response(wait).await?;
-        let mut fetched = self.parse_fetch_response(response, &spec.options)?;
-        let has_advanced =
-            !fetched.result.records.is_empty() || fetched.filter_end_offset > spec.from_offset;
-        // A leader before release 0.7.0 must be asked. Its compacted part can only have grown.
-        if spec.detects_compaction && has_advanced && fetched.is_compacted.is_none() {
-            let compacted_end = self.list_offsets(OffsetSpec::FirstSegment).await?;
-            fetched.is_compacted = Some(spec.from_offset < compacted_end);
-        }
-        Ok(fetched)
+        self.parse_fetch_response(response, &spec.options)
     }
 
     pub(crate) fn queue_fetch(&mut self, spec: &FetchSpec) -> Result<(), ClientError> {
@@ -317,7 +294,7 @@ impl Session {
                 && seen.history_id.is_none_or(|id| id == self.log_history_id)
         });
         options.seen_end = unverified.and_then(|seen| seen.end);
-        self.require_key_api_support(|| tombstones_needed_from.is_some())?;
+        self.require_key_api(|| filter.prefix.is_some())?;
         let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
         let partition = FetchPartition {
             fetch_offset: from_offset,
@@ -370,7 +347,7 @@ impl Session {
             log_start: partition.log_start_offset,
         };
         Ok(FetchedRecords {
-            is_compacted: report.has_read_compacted,
+            is_compacted: report.has_read_compacted == Some(true),
             replica_lag: report.replica_lag_ms.map(Duration::from_millis),
             record_age: report.record_age_ms.map(Duration::from_millis),
             expiry_start: report.expiry_start,
@@ -506,4 +483,8 @@ impl Session {
             api,
         }
     }
+}
+
+fn is_condition_or_ttl_header(name: &[u8]) -> bool {
+    is_condition_header(name) || name == TTL_HEADER.as_bytes()
 }

@@ -46,6 +46,8 @@ pub(crate) struct Transport {
     /// The time at which to reconnect because the SASL session is about to expire.
     login_renewal_at: Option<Instant>,
     server_hints: ClientHints,
+    /// Whether the server has the key API of release 0.8.0.
+    has_key_api: bool,
     server_started_by: BootInstant,
     /// The buffer that the socket has not taken completely, and the number of bytes that it has.
     partial_write: Option<(Vec<u8>, usize)>,
@@ -82,6 +84,7 @@ impl Transport {
                 protocol: Outbound::new(client_id).with_login(security.login()),
                 login_renewal_at: None,
                 server_hints: ClientHints::default(),
+                has_key_api: false,
                 server_started_by: BootInstant::now(),
                 partial_write: None,
                 receive_buffer: Vec::with_capacity(RECEIVE_BUFFER_BYTES),
@@ -108,6 +111,12 @@ impl Transport {
         &self.server_hints
     }
 
+    /// Returns whether this client can rely on the server for reads by key, conditions and TTLs.
+    /// That excludes Kafka's brokers and nodes before release 0.8.0.
+    pub(crate) fn has_key_api(&self) -> bool {
+        self.has_key_api
+    }
+
     /// Returns a time at which the server was already running.
     pub(crate) fn server_started_by(&self) -> BootInstant {
         self.server_started_by
@@ -117,6 +126,11 @@ impl Transport {
         // The server's clock may run slightly faster than this one.
         let running = Duration::from_millis(hints.running_ms.unwrap_or(0));
         self.server_started_by = BootInstant::now() - (running - running / 1000);
+        // A node at its connection limit sends no hint but the reason, and serves no request. The
+        // caller must get that reason and retry, instead of taking the node for an outdated one.
+        let is_closing = hints.close_reason.is_some() && hints.committed_offset.is_none();
+        // Release 0.8.0 is the first that announces `checks_ttls`.
+        self.has_key_api = hints.checks_ttls || is_closing;
         self.server_hints = hints;
     }
 

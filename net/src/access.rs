@@ -1,7 +1,6 @@
 //! Administrative requests that read and change each node's files of users and ACL rules.
 //!
-//! A node normally responds once a change is written. Release 0.2.0 responds earlier, so the caller
-//! also polls until the change is visible.
+//! A node responds to a change once it has written its file.
 
 use crate::blocking_client::BlockingClient;
 use quorate_security::{ClientSecurity, Hash, SecurityError, format_acl_line};
@@ -13,16 +12,12 @@ use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResp
 use quorate_wire::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribedUser,
 };
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
+use std::io;
 use std::time::Duration;
-use std::{io, thread};
 
 /// Timeout for each response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// Maximum number of polls while waiting for a node to write a change.
-const CHANGE_POLLS_MAX: usize = 40;
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The wildcard value in Kafka's ACL filters.
 const ACL_FILTER_ANY: i8 = 1;
@@ -33,8 +28,6 @@ pub struct Listed {
     pub lines: Vec<String>,
     /// The rules or user names that `contains` searches.
     searchable_names: Vec<String>,
-    /// The user name and SCRAM iteration count of each credential.
-    scram_iterations: Vec<(String, i32)>,
 }
 
 impl Listed {
@@ -42,14 +35,6 @@ impl Listed {
     #[must_use]
     pub fn contains(&self, key: &String) -> bool {
         self.searchable_names.contains(key)
-    }
-
-    /// Returns whether `user` has a credential with this SCRAM iteration count. The count
-    /// distinguishes a new password from the old one.
-    #[must_use]
-    pub fn has_hashed(&self, user: &str, iterations: i32) -> bool {
-        let mut all = self.scram_iterations.iter();
-        all.any(|(name, times)| name == user && *times == iterations)
     }
 }
 
@@ -118,13 +103,8 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                     .filter(|hash| codes.contains(&hash.code()));
                 listed_user(&user.user, hashes)
             };
-            let iterations = response.results.iter().flat_map(|user| {
-                let infos = user.credential_infos.iter();
-                infos.map(|info| (user.user.clone(), info.iterations))
-            });
             Ok(Listed {
                 lines: response.results.iter().map(line).collect(),
-                scram_iterations: iterations.collect(),
                 searchable_names: response.results.into_iter().map(|user| user.user).collect(),
             })
         }
@@ -153,7 +133,6 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
             Ok(Listed {
                 lines,
                 searchable_names,
-                scram_iterations: Vec::new(),
             })
         }
         _ => Err(SecurityError::new(
@@ -201,8 +180,8 @@ pub fn ask(
         .map_err(no_response_error)
 }
 
-/// Checks that the node at `address` has the expected node id, cluster id and log history. Release
-/// 0.2.0 reports only its cluster id.
+/// Checks that the node at `address` has the expected node id, cluster id and log history. A Kafka
+/// node reports only its cluster id.
 ///
 /// # Errors
 /// Fails if the node does not respond or is a different node.
@@ -279,7 +258,7 @@ pub fn fetch_user_and_acl_files(
     }
     let files = response.files.pop().ok_or_else(|| {
         SecurityError::new(
-            "the node's release cannot send its files. Choose another node, or copy them by hand",
+            "the node did not send its files. Choose another node, or copy them by hand",
         )
     })?;
     // The node sends the text that it has decoded, which is UTF-8.
@@ -287,33 +266,24 @@ pub fn fetch_user_and_acl_files(
     Ok([files.users, files.rules].map(|file| file.as_deref().map(text)))
 }
 
-/// Sends a change to one node, then polls with `list` until `is_done` accepts the result.
+/// Sends a change to one node, and waits until the node has written it.
 ///
 /// # Errors
-/// Fails if the node rejects the change or does not apply it in time.
+/// Fails if the node rejects the change or does not respond.
 pub fn change_node(
     address: &(String, u16),
     security: &ClientSecurity,
     request: &ApiRequest,
-    list: &ApiRequest,
-    is_done: impl Fn(&Listed) -> bool,
 ) -> Result<(), SecurityError> {
-    // The change may revoke this user's password or permissions, so all requests share one login.
     let mut client = connect_to_node(address, security)?;
-    if let Some(refusal) = first_error(&client.ask(request).map_err(no_response_error)?) {
-        return Err(refusal);
+    // A Quorate node without FetchState would report a success before it has tried to write.
+    if client.has_feature(QUORATE_PEER_FEATURE) && !client.serves(ApiKey::FetchState) {
+        return Err(SecurityError::new(
+            "the node runs a release before 0.8.0. Upgrade the nodes before their clients",
+        ));
     }
-    #[allow(clippy::disallowed_methods)] // the caller may block
-    for _ in 0..CHANGE_POLLS_MAX {
-        let known = listed(client.ask(list).map_err(no_response_error)?);
-        if known.ok().is_none_or(|known| is_done(&known)) {
-            return Ok(());
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
-    Err(SecurityError::new(
-        "the node did not write the change. See its log output for the reason",
-    ))
+    let response = client.ask(request).map_err(no_response_error)?;
+    first_error(&response).map_or(Ok(()), Err)
 }
 
 #[cfg(test)]

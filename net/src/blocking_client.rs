@@ -6,7 +6,7 @@
 use crate::outbound::Outbound;
 use quorate_security::{Channel, ClientSecurity};
 use quorate_wire::describe_quorum::{DescribeQuorumPartitionResponse, DescribeQuorumRequest};
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
@@ -78,6 +78,18 @@ impl BlockingClient {
             client.send_and_receive_once()?;
         }
         Ok(client)
+    }
+
+    /// Returns whether the node has advertised the feature `name`.
+    #[must_use]
+    pub fn has_feature(&self, name: &str) -> bool {
+        self.protocol.peer_has_feature(name)
+    }
+
+    /// Returns whether the node serves `api` in a version that this client supports.
+    #[must_use]
+    pub fn serves(&self, api: ApiKey) -> bool {
+        self.protocol.version_of(api).is_some()
     }
 
     /// Sends `request` and waits for the response. The connection is unusable after an error.

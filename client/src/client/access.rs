@@ -17,7 +17,7 @@ use quorate_wire::describe_user_scram_credentials::{
 use quorate_wire::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use std::cell::Cell;
 
-/// Builds a request that asks where a node stores users and ACL rules. Older releases respond with
+/// Builds a request that asks where a node stores users and ACL rules. Kafka's nodes respond with
 /// one unknown user instead.
 #[doc(hidden)]
 #[must_use]
@@ -31,8 +31,8 @@ pub fn access_storage_request() -> DescribeUserScramCredentialsRequest {
 
 #[doc(hidden)]
 impl Client {
-    /// Returns the leader's access control status, or the default if the leader is too old or has
-    /// security disabled.
+    /// Returns the leader's access control status, or the default if the leader is a Kafka node or
+    /// has security disabled.
     pub async fn access_storage_status(
         &mut self,
         request: DescribeUserScramCredentialsRequest,

@@ -24,8 +24,7 @@ impl Client {
     /// Returns the name and committed offset of each consumer group that has one.
     ///
     /// # Errors
-    /// Returns `Unsupported` if the server predates consumer groups. Also fails if no leader
-    /// responds before the deadline.
+    /// Fails on a controller listener, or if no leader responds before the deadline.
     pub async fn committed_offsets(
         &mut self,
     ) -> Result<Vec<(String, OffsetFetchPartitionResponse)>, ClientError> {

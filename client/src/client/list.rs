@@ -22,8 +22,8 @@ use quorate_wire::get_key::GetKeyResponse;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 
-/// Maximum number of attempts at a listing, which restarts if tombstones expire, or if a leader of
-/// an older release is replaced.
+/// Maximum number of attempts at a listing, which restarts if tombstones expire, or if the leader
+/// that must confirm it is replaced.
 const LIST_ATTEMPTS_MAX: usize = 10;
 
 /// The part of a prefix that [`Client::list_with`] returns.

@@ -5,28 +5,22 @@ use crate::session::Session;
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use quorate_wire::ApiKey;
-use quorate_wire::ask_state::{
-    AskStateRequest, AskStateResponse, NO_NODE_ID, UNKNOWN_SENDER_MESSAGE,
-};
+use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE_ID};
 use std::time::Duration;
 
 impl Client {
-    /// Sends a request to the leader's state machine and returns the response. Returns `None` if
-    /// the leader's release accepts such requests only from running nodes.
+    /// Sends a request to the leader's state machine and returns the response.
     ///
     /// # Errors
     /// Fails if no leader responds before the deadline.
     #[doc(hidden)]
-    pub async fn query_state_machine(
-        &mut self,
-        request: &[u8],
-    ) -> Result<Option<Bytes>, ClientError> {
+    pub async fn query_state_machine(&mut self, request: &[u8]) -> Result<Bytes, ClientError> {
         at_leader!(self, |session| session.query_state_machine(request))
     }
 }
 
 impl Session {
-    async fn query_state_machine(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
+    async fn query_state_machine(&mut self, request: &[u8]) -> Result<Bytes, ClientError> {
         let request = AskStateRequest {
             epoch: self.quorum_info().await?.leader_epoch,
             node_id: NO_NODE_ID,
@@ -34,14 +28,11 @@ impl Session {
             request: Some(Bytes::copy_from_slice(request)),
         };
         let response: AskStateResponse = self.send_read_request(request, Duration::ZERO).await?;
-        if response.error_message.as_deref() == Some(UNKNOWN_SENDER_MESSAGE) {
-            return Ok(None);
-        }
         self.check_error_code(
             ApiKey::AskState,
             response.error_code,
             response.error_message,
         )?;
-        Ok(Some(response.response.unwrap_or_default()))
+        Ok(response.response.unwrap_or_default())
     }
 }

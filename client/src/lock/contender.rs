@@ -13,7 +13,6 @@
 //! the dead waiters as fast as those expire.
 
 use super::cleanup::{CleanupDuty, Phase};
-use super::expiry::HeartbeatExpiry;
 use super::heartbeats::Claim;
 use super::held::Lock;
 use super::keys::{Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, renewed_key};
@@ -58,8 +57,6 @@ pub(super) struct Contender {
     /// Whether a call waits for the result. The channel closes when none will again.
     has_waiting_call: watch::Receiver<bool>,
     change_watcher: KeyChangeWatcher,
-    owner_heartbeat_expiry: HeartbeatExpiry,
-    waiter_heartbeat_expiry: HeartbeatExpiry,
     vacancy: Vacancy,
     duty: CleanupDuty,
     /// The task that sends the waiter's heartbeats, while this contender may be in the queue.
@@ -90,8 +87,6 @@ impl Contender {
             request,
             claim_id,
             has_waiting_call,
-            owner_heartbeat_expiry: HeartbeatExpiry::default(),
-            waiter_heartbeat_expiry: HeartbeatExpiry::default(),
             heartbeat_task: None,
             awaited_queue_head: None,
             claim_sent_at: None,
@@ -195,8 +190,8 @@ impl Contender {
             return self.recreate_owner_heartbeat(&state, ttl).await;
         }
         let for_owner = self
-            .owner_heartbeat_expiry
-            .check_owner_heartbeat(&self.keys, &state, self.request.ttl)
+            .keys
+            .check_owner_heartbeat(&state, self.request.ttl)
             .await?;
         let waiters_ahead = place.unwrap_or_else(|| state.waiters().count());
         let skip_in = (self.vacancy).time_until_skip(&state, for_owner.is_none(), waiters_ahead);
@@ -269,19 +264,13 @@ impl Contender {
 
     /// Returns how to wait for the waiter `id`, or removes it if it has expired.
     async fn await_or_evict_predecessor(
-        &mut self,
+        &self,
         state: &LockState,
         id: &str,
     ) -> Result<Option<KeyChangeWait>, KeyError> {
         let keys = &self.keys;
-        let (found, epoch) = keys.get(&keys.waiter_key(id)).await?;
-        let check = self.waiter_heartbeat_expiry.check_heartbeat(
-            keys,
-            &found,
-            Offset(0),
-            epoch,
-            self.request.ttl,
-        );
+        let (found, _) = keys.get(&keys.waiter_key(id)).await?;
+        let check = keys.check_heartbeat(&found, Offset(0), self.request.ttl);
         if let Some(wait) = check.await? {
             return Ok(Some(wait));
         }

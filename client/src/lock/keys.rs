@@ -11,8 +11,7 @@
 //! queue is one key because a list by prefix would read the tombstones of all earlier waiters.
 //!
 //! A registration on a quorum with expiry gives `NAME/lock` and its heartbeats the TTL, and renews
-//! them. Such a heartbeat is `TTL ID expiring`, because reads by key do not return headers. Clients
-//! of 0.7.0 take that word for a part of the id.
+//! them. Such a heartbeat is `TTL ID expiring`, because reads by key do not return headers.
 
 use super::cleanup::CleanupDuty;
 use super::registry::LockRegistry;

@@ -1,6 +1,5 @@
 //! Reads and follows the owner of a lock.
 
-use super::expiry::HeartbeatExpiry;
 use super::keys::{LockKeys, TTL_RANGE};
 use super::wakeup::{KeyChangeWait, KeyChangeWatcher};
 use crate::key_error::KeyError;
@@ -66,7 +65,6 @@ impl fmt::Debug for LockOwners {
 
 pub(crate) struct OwnerReader {
     keys: LockKeys,
-    heartbeat_expiry: HeartbeatExpiry,
     retry_state: FollowRetryState,
     has_reported_owner: bool,
     last_reported_owner: Option<LockOwner>,
@@ -76,7 +74,6 @@ impl OwnerReader {
     pub(super) fn new(keys: &LockKeys) -> Self {
         Self {
             keys: keys.clone(),
-            heartbeat_expiry: HeartbeatExpiry::default(),
             retry_state: FollowRetryState::default(),
             has_reported_owner: false,
             last_reported_owner: None,
@@ -110,10 +107,7 @@ impl OwnerReader {
     pub(crate) async fn read(&mut self) -> Result<(Option<LockOwner>, KeyChangeWait), KeyError> {
         let keys = &self.keys;
         let mut state = keys.read_lock_state().await?;
-        let wait = self
-            .heartbeat_expiry
-            .check_owner_heartbeat(keys, &state, *TTL_RANGE.end())
-            .await?;
+        let wait = keys.check_owner_heartbeat(&state, *TTL_RANGE.end()).await?;
         // Without a value to compare with, the next heartbeat of an expired owner ends the wait.
         let has_expired = state.heartbeat_lookup.entry.take().is_some() && wait.is_none();
         let wait = wait.unwrap_or(KeyChangeWait::new(

@@ -7,7 +7,6 @@
 
 use super::Locks;
 use super::cleanup::Phase;
-use super::expiry::HeartbeatExpiry;
 use super::held::Lock;
 use super::keys::{LOCK_SUFFIX, LockKeys, TTL_RANGE};
 use crate::entries::{Listing, Write};
@@ -124,8 +123,7 @@ pub(crate) async fn remove_if_expired(locks: &Locks, name: &[u8]) -> Result<(), 
     if state.owners_heartbeat().is_none() {
         return Ok(());
     }
-    let mut expiry = HeartbeatExpiry::default();
-    let wait = expiry.check_owner_heartbeat(keys, &state, *TTL_RANGE.end());
+    let wait = keys.check_owner_heartbeat(&state, *TTL_RANGE.end());
     if wait.await?.is_none() {
         let deletes = [
             Write::delete(&keys.lock_key).only_if(state.lock_lookup.unchanged()),

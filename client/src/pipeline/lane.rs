@@ -84,7 +84,7 @@ impl Batch {
         }
     }
 
-    /// Returns the bytes for a retry on `session`. An older leader would refuse a floor.
+    /// Returns the bytes for a retry on `session`. A Kafka broker gets no floor.
     fn encode_for_retry(&self, session: &Session) -> Bytes {
         let mut bytes = self.bytes.to_vec();
         if self.producer.is_some() {
@@ -356,7 +356,7 @@ impl WriteLane {
         if base.is_err() {
             return;
         }
-        // A leader before 0.5.0 accepts any sequence number of a producer that it has forgotten.
+        // A Kafka broker accepts any sequence number of a producer that it has forgotten.
         // The batches that it has skipped in this way can no longer be stored in order.
         for skipped in take(&mut self.unresolved_batches) {
             match &self.blocking_error {

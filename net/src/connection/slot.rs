@@ -72,8 +72,8 @@ impl Slot {
     }
 
     /// Returns whether the request comes from `quorate snapshot save` of a release before 0.4.0.
-    pub(crate) fn is_legacy_backup_request(&self) -> bool {
-        self.client_software == ClientSoftware::OlderCommandWithVoters
+    pub(crate) fn is_backup_without_users(&self) -> bool {
+        self.client_software == ClientSoftware::PossibleBackupWithoutUsers
             && matches!(self.api, ApiKey::ListGroups | ApiKey::FetchState)
     }
 

@@ -5,7 +5,7 @@ use quorate_wire::ApiRequest;
 use quorate_wire::api_versions::ApiVersionsRequest;
 
 /// The releases whose `quorate snapshot save` does not back up users stored in the log.
-const LEGACY_CLI_VERSION_PREFIXES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
+const VERSIONS_THAT_OMIT_USERS: [&str; 3] = ["0.1.", "0.2.", "0.3."];
 
 /// The client ID of the `quorate` CLI, which distinguishes it from other users of the client
 /// library.
@@ -17,10 +17,11 @@ pub(super) enum ClientSoftware {
     /// A librdkafka client that has sent no producer or consumer requests so far.
     LibrdkafkaAdmin,
     Librdkafka,
-    OlderCommand,
-    /// A `quorate` CLI older than 0.4.0 that has sent DescribeQuorum. If it goes on to send
+    /// A `quorate` command of one of the [`VERSIONS_THAT_OMIT_USERS`].
+    CommandWithoutUsers,
+    /// Such a command after it has sent DescribeQuorum. If it goes on to send
     /// ListGroups or FetchState, it is taking a backup.
-    OlderCommandWithVoters,
+    PossibleBackupWithoutUsers,
     Other,
 }
 
@@ -28,8 +29,8 @@ impl ClientSoftware {
     pub(super) fn update_from_request(&mut self, request: &ApiRequest, client_id: Option<&str>) {
         match (*self, request) {
             (_, ApiRequest::ApiVersions(request)) => self.identify_client(request, client_id),
-            (Self::OlderCommand, ApiRequest::DescribeQuorum(_)) => {
-                *self = Self::OlderCommandWithVoters;
+            (Self::CommandWithoutUsers, ApiRequest::DescribeQuorum(_)) => {
+                *self = Self::PossibleBackupWithoutUsers;
             }
             (Self::LibrdkafkaAdmin, request) if is_producer_or_consumer_request(request) => {
                 *self = Self::Librdkafka;
@@ -42,15 +43,15 @@ impl ClientSoftware {
     fn identify_client(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
         let name = &request.client_software_name;
         let version = &request.client_software_version;
-        let is_older = LEGACY_CLI_VERSION_PREFIXES
+        let omits_users = VERSIONS_THAT_OMIT_USERS
             .iter()
             .any(|it| version.starts_with(it));
         if name == "kafka-python" {
             *self = Self::KafkaPython;
         } else if name.contains("rdkafka") || name.starts_with("confluent-kafka") {
             *self = Self::LibrdkafkaAdmin;
-        } else if name == SOFTWARE_NAME && client_id == Some(CLI_CLIENT_ID) && is_older {
-            *self = Self::OlderCommand;
+        } else if name == SOFTWARE_NAME && client_id == Some(CLI_CLIENT_ID) && omits_users {
+            *self = Self::CommandWithoutUsers;
         }
     }
 }

@@ -220,8 +220,10 @@ impl OpenConnection {
     /// Refuses a request if the client's release is too old to get a correct result from it.
     #[inline(always)]
     fn check_client_release(&self, now: Instant, inbound: &Inbound) -> Result<(), Rejection> {
-        if inbound.slot.is_legacy_backup_request()
-            && let Some(refusal) = self.security.reject_legacy_backup(now, &inbound.request)
+        if inbound.slot.is_backup_without_users()
+            && let Some(refusal) = self
+                .security
+                .reject_backup_without_users(now, &inbound.request)
         {
             return Err(Rejection::Answered(Box::new(refusal)));
         }

@@ -16,7 +16,7 @@ impl Config {
     ///
     /// # Errors
     /// [`Error::Setup`] for an invalid configuration. [`Error::Unavailable`] if no leader responds
-    /// in 10 s. [`Error::Invalid`] if the leader runs release 0.3.
+    /// in 10 s.
     ///
     /// # Panics
     /// Panics outside a tokio runtime.
@@ -41,11 +41,7 @@ impl Config {
             client.query_state_machine(request.as_ref()).await
         };
         match ask.await {
-            Ok(Some(response)) => Ok(response.into()),
-            Ok(None) => Err(Error::Invalid(
-                "the leader's release accepts requests only from running nodes. Upgrade the leader"
-                    .to_owned(),
-            )),
+            Ok(response) => Ok(response.into()),
             Err(error) => Err(Error::Unavailable(error.to_string())),
         }
     }

@@ -5,13 +5,12 @@
 
 use super::connect::client_security;
 use super::copy::{
-    copy_log, fetch_cleanup_policy, fetch_condition_settings, fetch_local_log_start,
-    lowest_fetchable_offset,
+    copy_log, fetch_cleanup_policy, fetch_condition_settings, lowest_fetchable_offset,
 };
 use super::copy_state::{copy_snapshot_and_log, has_state_machine, incomplete_backup_error};
 use super::error::CliError;
 use quorate_archive::progress::Meter;
-use quorate_client::{Client, ClientError, OffsetSpec, access_storage_request};
+use quorate_client::{Client, OffsetSpec, access_storage_request};
 use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, StateImageMetadata,
     VoterListener,
@@ -150,7 +149,7 @@ impl BackupSource {
         };
         let policy = self.metadata.voters.policy;
         let (end, last_policy) = copy_log(client, start, policy, meter, add).await?;
-        if last_policy != policy {
+        if Some(last_policy) != policy {
             return Ok(None);
         }
         let end = end.max(self.committed);
@@ -166,7 +165,7 @@ impl BackupSource {
         client: &mut Client,
         start: Offset,
     ) -> Result<Option<Offset>, CliError> {
-        let first_segment = fetch_local_log_start(client).await?;
+        let first_segment = client.list_offsets(OffsetSpec::FirstSegment).await?;
         let end = if first_segment <= start {
             Some(start)
         } else {
@@ -214,15 +213,10 @@ async fn fetch_users_and_acls(client: &mut Client) -> Result<AccessStatus, CliEr
     Ok(status)
 }
 
-/// Fetches the committed offsets of all consumer groups. The result is empty for releases without
-/// groups.
+/// Fetches the committed offsets of all consumer groups.
 async fn fetch_group_offsets(client: &mut Client, time_ms: i64) -> Result<GroupOffsets, CliError> {
     let mut groups = GroupOffsets::default();
-    let committed = match client.committed_offsets().await {
-        Err(ClientError::Unsupported { .. }) => Vec::new(),
-        committed => committed?,
-    };
-    for (group, partition) in committed {
+    for (group, partition) in client.committed_offsets().await? {
         let offset = CommittedOffset {
             offset: partition.committed_offset,
             epoch: partition.committed_leader_epoch,
@@ -235,10 +229,7 @@ async fn fetch_group_offsets(client: &mut Client, time_ms: i64) -> Result<GroupO
 }
 
 /// Converts a DescribeQuorum response into the voter set stored in a backup.
-fn backup_voter_set(
-    quorum: &DescribeQuorumResponse,
-    policy: Option<CleanupPolicy>,
-) -> LoggedVoters {
+fn backup_voter_set(quorum: &DescribeQuorumResponse, policy: CleanupPolicy) -> LoggedVoters {
     let partitions = quorum.topics.iter().flat_map(|topic| &topic.partitions);
     let listeners = |node: &DescribeQuorumNode| {
         let listeners = node.listeners.iter().map(|listener| VoterListener {
@@ -259,7 +250,7 @@ fn backup_voter_set(
     });
     LoggedVoters {
         voters: voters.collect(),
-        policy,
+        policy: Some(policy),
         ..LoggedVoters::default()
     }
 }

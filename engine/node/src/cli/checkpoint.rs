@@ -48,7 +48,7 @@ async fn write_checkpoint(args: &CheckpointArgs, search: Search) -> Result<(), C
         source,
     })?;
     // Ignore errors, because a read-only user may lack permission to read the policy.
-    let policy = fetch_cleanup_policy(&mut client).await.unwrap_or_default();
+    let policy = fetch_cleanup_policy(&mut client).await.ok();
     let mut meter = Meter::new("saved", false);
     let add = |header: &BatchHeader, batch: &[u8]| {
         last = *header;

@@ -2,7 +2,7 @@
 
 use super::CliError;
 use quorate_archive::progress::Meter;
-use quorate_client::{Client, ClientError, OffsetSpec};
+use quorate_client::{Client, OffsetSpec};
 use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, ConditionSettings, batches};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::OFFSET_GAP;
@@ -26,8 +26,8 @@ pub(super) async fn copy_log(
     policy: Option<CleanupPolicy>,
     meter: &mut Meter,
     mut add: impl FnMut(&BatchHeader, &[u8]) -> Result<(), CliError>,
-) -> Result<(Offset, Option<CleanupPolicy>), CliError> {
-    let begun_at = fetch_local_log_start(client).await?;
+) -> Result<(Offset, CleanupPolicy), CliError> {
+    let begun_at = client.list_offsets(OffsetSpec::FirstSegment).await?;
     let mut next = start;
     let mut bytes = 0;
     let mut offsets = 0;
@@ -62,14 +62,14 @@ pub(super) async fn copy_log(
             let left = estimate_used_offsets((end.0 - next.0).max(0));
             meter.tell(bytes, estimate_total_bytes(bytes, offsets, offsets + left));
         }
-        let own = fetch_local_log_start(client).await?;
+        let own = client.list_offsets(OffsetSpec::FirstSegment).await?;
         if own.min(end) <= from && leader.as_ref() == client.leader_address() {
             break own;
         }
     };
     let last_policy = fetch_cleanup_policy(client).await?;
     // Compaction drops tombstones after `delete.retention.ms`, so a slower copy may miss deletions.
-    let policies = policy.into_iter().chain(last_policy);
+    let policies = policy.into_iter().chain([last_policy]);
     let compacted = policies.filter(|policy| policy.cleanup == Cleanup::Compact);
     let shortest = compacted.map(|policy| policy.delete_retention_ms).min();
     match shortest.map(u64::try_from) {
@@ -120,45 +120,27 @@ fn estimate_total_bytes(bytes: u64, seen: i64, all: i64) -> u64 {
     u64::try_from(total).unwrap_or(u64::MAX)
 }
 
-/// Returns the start offset of the leader's first segment. Returns 0 for older releases, which lack
-/// this query and keep all records.
-pub(super) async fn fetch_local_log_start(client: &mut Client) -> Result<Offset, CliError> {
-    match client.list_offsets(OffsetSpec::FirstSegment).await {
-        Err(error) if error.error_code() == Some(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT) => {
-            Ok(Offset(0))
-        }
-        start => Ok(start?),
-    }
-}
-
-/// Returns the quorum's cleanup policy, or `None` if its release cannot report it.
-pub(super) async fn fetch_cleanup_policy(
-    client: &mut Client,
-) -> Result<Option<CleanupPolicy>, CliError> {
+/// Returns the quorum's cleanup policy.
+pub(super) async fn fetch_cleanup_policy(client: &mut Client) -> Result<CleanupPolicy, CliError> {
     fetch_settings(client, CleanupPolicy::set).await
 }
 
-/// Returns the quorum's settings for conditional writes, or `None` if they are the defaults or
-/// unsupported.
+/// Returns the quorum's settings for conditional writes, or `None` if they are the defaults.
 pub(super) async fn fetch_condition_settings(
     client: &mut Client,
 ) -> Result<Option<ConditionSettings>, CliError> {
     let found = fetch_settings(client, ConditionSettings::set).await?;
-    Ok(found.filter(|found| *found != ConditionSettings::default()))
+    Ok((found != ConditionSettings::default()).then_some(found))
 }
 
 async fn fetch_settings<T: Default, E>(
     client: &mut Client,
     set: fn(&mut T, &str, Option<&str>) -> Result<(), E>,
-) -> Result<Option<T>, CliError> {
-    let all = match client.log_settings().await {
-        Err(ClientError::Unsupported { .. }) => return Ok(None),
-        all => all?,
-    };
+) -> Result<T, CliError> {
     let mut settings = T::default();
-    for (name, value) in all {
+    for (name, value) in client.log_settings().await? {
         // Skip the settings that do not belong to `T`.
         let _ = set(&mut settings, &name, Some(&value));
     }
-    Ok(Some(settings))
+    Ok(settings)
 }

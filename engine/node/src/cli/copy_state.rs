@@ -3,7 +3,7 @@
 
 use super::error::CliError;
 use quorate_archive::progress::Meter;
-use quorate_client::{Client, ClientError};
+use quorate_client::Client;
 use quorate_format::{BatchError, BatchHeader, STATE_MACHINE_NAME_SETTING};
 use quorate_raft::Offset;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
@@ -11,12 +11,8 @@ use std::io;
 
 /// Returns whether the log belongs to an embedded state machine.
 pub(super) async fn has_state_machine(client: &mut Client) -> Result<bool, CliError> {
-    match client.log_settings().await {
-        Err(ClientError::Unsupported { .. }) => Ok(false),
-        settings => Ok(settings?
-            .iter()
-            .any(|(name, _)| name == STATE_MACHINE_NAME_SETTING)),
-    }
+    let settings = client.log_settings().await?;
+    Ok((settings.iter()).any(|(name, _)| name == STATE_MACHINE_NAME_SETTING))
 }
 
 pub(super) fn incomplete_backup_error() -> io::Error {

@@ -3,7 +3,6 @@
 use super::CliError;
 use super::args::{BootstrapAddresses, TailArgs};
 use super::connect::{connect_reader, run_client_command as run_on_quorum};
-use super::copy::fetch_local_log_start;
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
@@ -91,7 +90,7 @@ async fn print_from(
         // A snapshot omits superseded records, including tombstones, and their replacements may lie
         // beyond `end`. So keep reading unless this pass was served entirely from the leader's
         // segments. Only the leader can show that, so it serves the few records of later passes.
-        let start = fetch_local_log_start(client).await?;
+        let start = client.list_offsets(OffsetSpec::FirstSegment).await?;
         if !may_use_replicas && start <= from && leader.as_ref() == client.leader_address() {
             return Ok(());
         }

@@ -229,7 +229,11 @@ impl ConnectionSecurity {
     /// Such a backup would silently omit the users and ACL rules stored in the log. Returns `None`
     /// if the log does not store them.
     #[must_use]
-    pub fn reject_legacy_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
+    pub fn reject_backup_without_users(
+        &self,
+        now: Instant,
+        request: &ApiRequest,
+    ) -> Option<ApiResponse> {
         let known = (self.session.as_ref())
             .filter(|known| known.listener_security.guard.is_migrated_to_log())?;
         let text = "this quorum keeps users and ACLs in its log, and a backup by a release before \

@@ -9,7 +9,6 @@
 //! lie between its end and the end of the log, so those offsets may have a hole.
 
 use crate::cli::backup_source::{BackupSource, LogContent};
-use crate::cli::copy::fetch_local_log_start;
 use crate::cli::error::{CliError, invalid_request};
 use quorate_archive::progress::Meter;
 use quorate_archive::{BatchId, Manifest, NewFile};
@@ -200,7 +199,7 @@ impl BackupSource {
         offset: Offset,
     ) -> Result<Increment, CliError> {
         let is_compacted = matches!(self.content, LogContent::Records(_))
-            && offset < fetch_local_log_start(client).await?;
+            && offset < client.list_offsets(OffsetSpec::FirstSegment).await?;
         Ok(match is_compacted {
             true => Increment::Removed,
             false => Increment::RolledBack,

@@ -315,8 +315,8 @@ fn warn_of_missing_users(metadata: &BackupMetadata) {
     }
 }
 
-/// Compares the log of `source` with that of the run `old`. A leader before 0.7.0 reports only its
-/// own epoch.
+/// Compares the log of `source` with that of the run `old`. Only the leader's epoch can be
+/// compared if that run has stored no end of the log, or if the leader lists no epochs.
 fn compare_logs(old: &Manifest, source: &BackupSource) -> Continuity {
     match old.log_end {
         Some(end) if !source.epochs.is_empty() => continuity::compare(end, &source.epochs),

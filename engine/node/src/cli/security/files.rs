@@ -52,7 +52,7 @@ pub(super) fn apply_change_to_all_nodes(
                 return Ok(format!("node {id} has no such {what}"));
             }
         }
-        change_node(address, &client_security(), request, &list, is_done)?;
+        change_node(address, &client_security(), request)?;
         Ok(format!("changed node {id}"))
     };
     run_on_each_node(discover_nodes(bootstrap, true)?, change_one)?;
