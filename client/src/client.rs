@@ -209,11 +209,11 @@ macro_rules! at_leader {
 }
 
 // These modules use the macro, so they must be declared after it.
-pub(crate) mod access;
-mod backup;
 mod buffered;
 pub(crate) mod follow;
 mod groups;
+#[cfg(feature = "internal")]
+pub mod internal;
 pub(crate) mod key_view;
 mod keys;
 pub(crate) mod list;
@@ -221,11 +221,9 @@ pub(crate) mod live_members;
 mod locks;
 mod log_settings;
 mod produce;
-pub(crate) mod reassignment;
 pub(crate) mod records;
 pub(crate) mod shared_keys;
 pub(crate) mod shutdown;
-mod state;
 mod voters;
 pub(crate) mod watch;
 
@@ -318,13 +316,6 @@ impl Client {
         self.connector.discovery.topic()
     }
 
-    /// Returns when the client last followed the quorum into a restored or recovered log.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn restored_at(&self) -> Option<tokio::time::Instant> {
-        self.connector.discovery.restore_detected_at()
-    }
-
     /// Returns the leader's address as of connecting or the last call that takes `&mut self`.
     /// Returns `None` if that call failed, and for a clone that has made no such call.
     #[must_use]
@@ -347,39 +338,6 @@ impl Client {
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
         let spec = FetchSpec::new(from, max_wait_ms, max_bytes);
-        self.fetch_with_spec(spec).await
-    }
-
-    /// Fetches like [`Self::fetch`], but also gets overwritten records that the leader still has.
-    ///
-    /// # Errors
-    /// See [`Self::fetch`].
-    #[doc(hidden)]
-    pub async fn fetch_preferring_uncompacted(
-        &mut self,
-        from: Offset,
-        max_wait_ms: i32,
-        max_bytes: i32,
-    ) -> Result<FetchResult, ClientError> {
-        let mut spec = FetchSpec::new(from, max_wait_ms, max_bytes);
-        spec.options.prefers_uncompacted = true;
-        self.fetch_with_spec(spec).await
-    }
-
-    /// Fetches like [`Self::fetch`], but from a replica if the client reads from them.
-    /// [`Self::leader_address`] then names that replica.
-    ///
-    /// # Errors
-    /// See [`Self::fetch`].
-    #[doc(hidden)]
-    pub async fn fetch_preferring_replicas(
-        &mut self,
-        from: Offset,
-        max_wait_ms: i32,
-        max_bytes: i32,
-    ) -> Result<FetchResult, ClientError> {
-        let mut spec = FetchSpec::new(from, max_wait_ms, max_bytes);
-        spec.replica_seed = self.connector.shared_replica_seed();
         self.fetch_with_spec(spec).await
     }
 
@@ -423,19 +381,6 @@ impl Client {
         at_leader!(self, |session| session.describe_cluster(kind))
     }
 
-    /// Returns the racks of the nodes that serve clients and are in contact with the leader.
-    ///
-    /// # Errors
-    /// Fails if no leader responds before the deadline, or if it is a Kafka controller.
-    #[doc(hidden)]
-    pub async fn node_racks(&mut self) -> Result<Vec<(NodeId, String)>, ClientError> {
-        let kind = ListenerKind::Client;
-        let cluster = at_leader!(self, |session| session.describe_cluster(kind))?;
-        let nodes = cluster.brokers.into_iter();
-        let racks = nodes.filter_map(|node| Some((node.broker_id, node.rack?)));
-        Ok(racks.collect())
-    }
-
     /// Asks the leader to transfer leadership to `successor`. Returns once the successor has caught
     /// up and the leader has resigned. Requires a controller listener.
     ///
@@ -445,26 +390,6 @@ impl Client {
     /// before the deadline.
     pub async fn end_epoch(&mut self, successor: NodeId) -> Result<(), ClientError> {
         at_leader!(self, |session| session.end_epoch(successor))
-    }
-
-    /// Switches this client to the controller listeners of the same cluster.
-    ///
-    /// # Errors
-    /// Fails if no leader responds before the deadline.
-    #[doc(hidden)]
-    pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
-        if self.connector.discovery.settings.listener_kind == ListenerKind::Client {
-            let nodes = self.describe_quorum().await?.nodes.into_iter();
-            let listeners = nodes.flat_map(|node| node.listeners);
-            let controllers = listeners
-                .map(|one| Address {
-                    host: one.host,
-                    port: one.port,
-                })
-                .collect();
-            *self = Self::new(self.connector.discovery.for_controllers(controllers));
-        }
-        Ok(())
     }
 }
 

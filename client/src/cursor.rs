@@ -4,13 +4,13 @@ use crate::clock::BootInstant;
 use crate::connector::Connector;
 use crate::consistency::Consistency;
 use crate::entries::Change;
-use crate::error::ClientError;
-use crate::fetcher::{Fetcher, LONG_POLL_MS};
+use crate::fetched_batch::FetchedBatch;
+use crate::fetcher::{FETCH_BYTES_MAX, Fetcher, LONG_POLL_MS};
 use crate::key_error::KeyError;
 use crate::session::{FetchSpec, FetchedRecords, SeenLog};
-use bytes::{Buf, Bytes};
-use quorate_format::{BatchError, Decompressor, Record, batches};
-use quorate_types::{ErrorCode, Offset};
+use bytes::Bytes;
+use quorate_format::{BatchError, Decompressor, Record};
+use quorate_types::Offset;
 use quorate_wire::fetch::{KEY_PREFIX_BYTES_MAX, KeyFilter};
 use quorate_wire::get_key::GetKeyResponse;
 use std::sync::Arc;
@@ -20,9 +20,6 @@ use std::time::Duration;
 /// The time for which a node may filter records for one Fetch of a list, while other reads wait
 /// behind it.
 const LIST_SCAN_MS_MAX: i32 = 100;
-
-/// Maximum size of a Fetch response. A node exceeds it only for a single batch.
-const FETCH_BYTES_MAX: i32 = 4 << 20;
 
 /// The memory of decoded records at which no further batch is decoded. Compressed batches could
 /// otherwise turn one response into gigabytes.
@@ -221,7 +218,7 @@ impl LogCursor {
     ) -> Result<(), KeyError> {
         let follows_keys = self.next_fetch.tombstones_needed_from.is_some();
         let fetched = match result {
-            Err(KeyError::Failed(error)) if follows_keys && is_out_of_range(&error) => {
+            Err(KeyError::Failed(error)) if follows_keys && error.is_out_of_range() => {
                 return Err(KeyError::ListAgain(self.position()));
             }
             other => other?,
@@ -309,22 +306,16 @@ impl LogCursor {
         let mut decoded = Vec::new();
         let mut bytes = 0;
         while bytes < DECODED_BYTES_MAX {
-            let Some((header, range)) = batches(&rest).next().transpose()? else {
-                (rest, position) = (Bytes::new(), position.max(self.filter_end_offset));
+            let Some(batch) = FetchedBatch::take_next(&mut rest, position)? else {
+                position = position.max(self.filter_end_offset);
                 break;
             };
-            // Control batches are internal to the quorum.
-            if !header.is_control() {
-                for record in decompressor.records(&rest[range])? {
-                    let record = record?;
-                    if record.offset >= position {
-                        bytes += record_memory_bytes(&record);
-                        decoded.extend(convert(&record));
-                    }
-                }
+            for record in batch.records(&mut decompressor)? {
+                let record = record?;
+                bytes += record_memory_bytes(&record);
+                decoded.extend(convert(&record));
             }
-            position = position.max(header.end_offset());
-            rest.advance(header.size);
+            position = batch.header.end_offset();
         }
         (self.undecoded_batches, self.next_fetch.from_offset) = (rest, position);
         Ok(decoded)
@@ -336,10 +327,6 @@ impl LogCursor {
 fn may_be_rolled_back(spec: &FetchSpec, fetched: &FetchedRecords) -> bool {
     let seen = spec.last_seen.as_ref();
     seen.is_some_and(|seen| seen.at < fetched.node_started_by && seen.end.is_none())
-}
-
-fn is_out_of_range(error: &ClientError) -> bool {
-    error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
 }
 
 fn record_memory_bytes(record: &Record) -> usize {

@@ -76,6 +76,7 @@ impl LeaderDiscovery {
     }
 
     /// Returns the discovery for the controller listeners `nodes` of the same log.
+    #[cfg(feature = "internal")]
     pub(crate) fn for_controllers(&self, nodes: Vec<Address>) -> Self {
         let mut settings = self.settings.clone();
         (settings.listener_kind, settings.bootstrap_addresses) =

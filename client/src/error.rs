@@ -29,6 +29,7 @@ impl fmt::Display for Address {
 
 /// An error returned by a client call.
 #[derive(thiserror::Error)]
+#[non_exhaustive]
 pub enum ClientError {
     /// The list of bootstrap addresses is empty.
     #[error("no bootstrap server is given. Name at least one as host:port")]
@@ -199,6 +200,11 @@ impl ClientError {
     /// Returns whether the leader cannot tell if it has stored the batch before.
     pub(crate) fn is_unknown_producer(&self) -> bool {
         self.error_code() == Some(ErrorCode::UNKNOWN_PRODUCER_ID)
+    }
+
+    /// Returns whether the log has no record at the requested offset.
+    pub(crate) fn is_out_of_range(&self) -> bool {
+        self.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
     }
 
     pub(crate) fn failed_condition(&self) -> Option<FailedCondition> {

@@ -20,6 +20,9 @@ use std::task::{Context, Poll, ready};
 /// The wait of an ordinary long poll.
 pub(crate) const LONG_POLL_MS: i32 = 500;
 
+/// Maximum size of a Fetch response. A node exceeds it only for a single batch.
+pub(crate) const FETCH_BYTES_MAX: i32 = 4 << 20;
+
 /// The result of a Fetch, with the address of the node that served it.
 type FetchOutcome = Result<(FetchedRecords, Address), ClientError>;
 

@@ -70,6 +70,15 @@
 //! duplicate an append. Every call can be cancelled, but an append that is cancelled or times out
 //! may still commit. A [`KeyError`] says whether anything was stored, and whether a retry can help.
 //! The client reports reconnects as `tracing` events.
+//!
+//! # Compatibility
+//!
+//! The client supports nodes of release 0.8.0 and later, so upgrade the nodes first.
+//!
+//! The modules [`describe_cluster`], [`describe_quorum`] and [`protocol`], and [`ApiKey`], mirror
+//! the wire protocol and grow with it, so use `..` and `_` when you match their types. The Cargo
+//! feature `internal` serves Quorate's own programs. What it adds is not supported, and can change
+//! in any release.
 #![forbid(unsafe_code)]
 
 mod append_results;
@@ -83,6 +92,7 @@ mod cursor;
 mod discovery;
 mod entries;
 mod error;
+mod fetched_batch;
 mod fetcher;
 mod key_error;
 mod leader;
@@ -116,14 +126,12 @@ mod transport;
 pub use append_results::{AppendError, Committed};
 pub use appender::{Appender, Compression};
 pub use bytes::Bytes;
-#[doc(hidden)]
-pub use client::access::access_storage_request;
 pub use client::follow::FollowedKeys;
+#[cfg(feature = "internal")]
+pub use client::internal;
 pub use client::key_view::KeyView;
 pub use client::list::ListOptions;
 pub use client::live_members::{LiveMembers, Member};
-#[doc(hidden)]
-pub use client::reassignment::{ReassignmentTracker, format_node_ids};
 pub use client::records::{LogRecord, Records, Start};
 pub use client::shared_keys::SharedKeys;
 pub use client::shutdown::ShutdownError;

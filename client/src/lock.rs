@@ -35,9 +35,9 @@ pub use owner::{LockOwner, LockOwners};
 pub use registration::Registration;
 
 pub(crate) use cleanup::Phase;
-pub(crate) use keys::{
-    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, expiring_registration_ttl, heartbeat_ttl,
-};
+#[cfg(feature = "internal")]
+pub(crate) use keys::QUEUE_SUFFIX;
+pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, expiring_registration_ttl, heartbeat_ttl};
 pub(crate) use owner::OwnerReader;
 pub(crate) use registration::{RegistrationRequest, remove_if_expired};
 pub(crate) use renewer::RENEWALS_PER_TTL;

@@ -5,6 +5,7 @@ use quorate_types::Offset;
 
 /// The acknowledgement of a committed batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ProduceAck {
     /// The offset of the batch's first record.
     pub base_offset: Offset,
@@ -12,6 +13,7 @@ pub struct ProduceAck {
 
 /// The committed records and log bounds returned by a fetch.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct FetchResult {
     /// Complete record batches, or empty if there is no new data. The first batch may start before
     /// the requested offset.
@@ -24,6 +26,7 @@ pub struct FetchResult {
 
 /// The log position to look up with `Client::list_offsets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum OffsetSpec {
     /// The log start offset.
     Earliest,

@@ -90,9 +90,7 @@ impl QuorumInfo {
 
 impl TargetInfo {
     /// Returns the target voters in a response, each with its replication progress.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn all_from_response(partition: &DescribeQuorumPartitionResponse) -> Vec<Self> {
+    pub(crate) fn all_from_response(partition: &DescribeQuorumPartitionResponse) -> Vec<Self> {
         let with_progress = |target: Self| {
             let replicas = partition.current_voters.iter().chain(&partition.observers);
             let key = (target.id, target.directory_id);

@@ -1,10 +1,11 @@
 //! Helpers that encode and decode record batches.
 
 use crate::FetchResult;
+use crate::fetched_batch::FetchedBatch;
 use bytes::Bytes;
 use quorate_format::wall_clock::unix_ms;
 use quorate_format::{
-    BatchBuilder, BatchError, BatchHeader, Decompressor, NewRecord, Record, batches, keyed_records,
+    BatchBuilder, BatchError, BatchHeader, Decompressor, NewRecord, Record, keyed_records,
 };
 use quorate_types::Offset;
 
@@ -46,18 +47,12 @@ pub fn read_records(
 ) -> Result<Offset, BatchError> {
     let mut next = from;
     let mut decompressor = Decompressor::new();
-    for batch in batches(&fetched.records) {
-        let (header, range) = batch?;
-        // Control batches are internal to the quorum.
-        if !header.is_control() {
-            for record in decompressor.records(&fetched.records[range])? {
-                let record = record?;
-                if record.offset >= from {
-                    on_record(record);
-                }
-            }
+    let mut unread = fetched.records.clone();
+    while let Some(batch) = FetchedBatch::take_next(&mut unread, next)? {
+        for record in batch.records(&mut decompressor)? {
+            on_record(record?);
         }
-        next = next.max(header.end_offset());
+        next = batch.header.end_offset();
     }
     Ok(next)
 }

@@ -67,6 +67,7 @@ pub(crate) struct NewLeaderDetector {
 
 impl NewLeaderDetector {
     /// Returns the id of the leader that the client currently uses.
+    #[cfg(feature = "internal")]
     pub(crate) fn leader_id(&self) -> quorate_types::NodeId {
         self.cluster_view.leader_id
     }

@@ -39,6 +39,7 @@ const ACL_LIST_FRAME_BYTES_MAX: usize = 64 << 20;
 
 /// The error returned when a request cannot be encoded in an API version that the server supports.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum UnsupportedVersion {
     /// Version negotiation or login has not finished yet.
     #[error("the server has not reported its API versions yet")]
@@ -65,6 +66,7 @@ pub enum UnsupportedVersion {
 
 /// A protocol error after which the connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum OutboundError {
     /// The byte stream has invalid framing.
     #[error(transparent)]

@@ -86,7 +86,7 @@ impl Client {
             with_heartbeats: HashMap::new(),
             checks: BTreeSet::new(),
             expiry_start: None,
-            restored_at: self.restored_at(),
+            restored_at: self.connector.discovery.restore_detected_at(),
             may_delete: true,
             retry_state: FollowRetryState::default(),
         }))
@@ -178,7 +178,7 @@ impl MemberTracker {
         for change in changes.iter().flatten() {
             self.on_change(change);
         }
-        let restored_at = self.client.restored_at();
+        let restored_at = self.client.connector.discovery.restore_detected_at();
         if replace(&mut self.restored_at, restored_at) != restored_at {
             self.expiry_start = None;
             self.changed_names.extend(self.members.keys().cloned());

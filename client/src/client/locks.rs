@@ -2,12 +2,8 @@
 
 use super::Client;
 use super::list::ListOptions;
-use crate::entries::Entry;
 use crate::key_error::KeyError;
-use crate::lock::{
-    HEARTBEAT_SUFFIX, LOCK_SUFFIX, Lock, LockOwner, LockOwners, QUEUE_SUFFIX, Registration,
-    RegistrationRequest, heartbeat_ttl,
-};
+use crate::lock::{Lock, LockOwner, LockOwners, Registration, RegistrationRequest};
 use std::time::Duration;
 
 impl Client {
@@ -80,26 +76,6 @@ impl Client {
     /// See [`Self::get`].
     pub async fn lock_owner(&self, name: impl AsRef<[u8]>) -> Result<Option<LockOwner>, KeyError> {
         self.follow_lock_owner(name).current_owner().await
-    }
-
-    /// Returns whether `entry` is one of the keys of a lock, and not an application's key with a
-    /// similar name.
-    #[doc(hidden)]
-    pub async fn is_key_of_lock(&self, entry: &Entry) -> Result<bool, KeyError> {
-        if let Some(name) = entry.key.strip_suffix(LOCK_SUFFIX) {
-            let heartbeat = self.get([name, HEARTBEAT_SUFFIX].concat()).await?.entry;
-            return Ok(heartbeat.is_some_and(|found| heartbeat_ttl(&found.value).is_some()));
-        }
-        if let Some(name) = entry.key.strip_suffix(HEARTBEAT_SUFFIX) {
-            let has_lock = self
-                .get([name, LOCK_SUFFIX].concat())
-                .await?
-                .entry
-                .is_some();
-            return Ok(has_lock && heartbeat_ttl(&entry.value).is_some());
-        }
-        let mut components = entry.key.split(|byte| *byte == b'/').skip(1);
-        Ok(components.any(|component| component == &QUEUE_SUFFIX[1..]))
     }
 
     /// Follows the owner of the lock `name`, without contending for it.

@@ -10,9 +10,6 @@ use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignedPartition,
     ReassignedTopic,
 };
-use quorate_wire::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-};
 use quorate_wire::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE};
@@ -104,15 +101,6 @@ impl Client {
         at_leader!(self, |session| session.reassign_voters(target))
     }
 
-    /// Finds a leader that a majority confirms.
-    ///
-    /// # Errors
-    /// Fails if no such leader responds before the deadline.
-    #[doc(hidden)]
-    pub async fn confirm_leader(&mut self) -> Result<(), ClientError> {
-        at_leader!(self, |session| session.confirm_leader())
-    }
-
     fn rejection_error(&self, api: ApiKey, error: ErrorCode, message: &str) -> ClientError {
         ClientError::Server {
             address: self.connector.discovery.likely_leader(),
@@ -143,23 +131,6 @@ impl Session {
         let partition =
             partition.ok_or_else(|| self.incomplete_response_error(ApiKey::DescribeQuorum))?;
         Ok(QuorumInfo::from_response(partition))
-    }
-
-    async fn confirm_leader(&mut self) -> Result<(), ClientError> {
-        let api = ApiKey::ListPartitionReassignments;
-        if !self.transport.supports_api(api) {
-            return Ok(());
-        }
-        let request = ListPartitionReassignmentsRequest::default();
-        let response: ListPartitionReassignmentsResponse =
-            self.send_read_request(request, Duration::ZERO).await?;
-        self.check_error_code(api, response.error_code, response.error_message)?;
-        // A node that has stopped leading responds without asking a majority.
-        if self.quorum_info().await?.leader_id == self.new_leader_detector.leader_id() {
-            Ok(())
-        } else {
-            self.check_error_code(api, ErrorCode::NOT_CONTROLLER, None)
-        }
     }
 
     /// Promotes observer `id` to voter. If the leader knows several data directories for that id,

@@ -264,7 +264,7 @@ impl Contender {
 
     /// Returns how to wait for the waiter `id`, or removes it if it has expired.
     async fn await_or_evict_predecessor(
-        &self,
+        &mut self,
         state: &LockState,
         id: &str,
     ) -> Result<Option<KeyChangeWait>, KeyError> {

@@ -5,7 +5,7 @@ use super::scripted::{
     Port, Reply, TOPIC_ID, cluster, fetched, impatient, listed, metadata, options, produced, quorum,
 };
 use bytes::Bytes;
-use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec, ProduceAck, run};
+use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec, run};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::{ApiRequest, ListenerKind};
 use std::time::Duration;
@@ -48,10 +48,7 @@ fn client_finds_the_leader_from_any_node() {
         assert_eq!(client.leader_address().expect("connected").port, ports[1]);
         client.produce(Bytes::from_static(b"batch")).await
     });
-    let expected = ProduceAck {
-        base_offset: Offset(42),
-    };
-    assert_eq!(ack.expect("committed"), expected);
+    assert_eq!(ack.expect("committed").base_offset, Offset(42));
     assert_eq!(batch(&at_leader.recv().expect("a request")), b"batch");
 }
 

@@ -2,7 +2,8 @@
 
 use super::call_runner::AdminCallRunner;
 use super::node::Node;
-use quorate_client::{Client, ClientError, ClientOptions, ReassignmentTracker};
+use quorate_client::internal::ReassignmentTracker;
+use quorate_client::{Client, ClientError, ClientOptions};
 use quorate_raft::ErrorCode;
 use quorate_runtime::link::APPLICATION_STOP_REASON;
 use quorate_state::driver::Promise;

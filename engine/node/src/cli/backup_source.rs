@@ -10,7 +10,8 @@ use super::copy::{
 use super::copy_state::{copy_snapshot_and_log, has_state_machine, incomplete_backup_error};
 use super::error::CliError;
 use quorate_archive::progress::Meter;
-use quorate_client::{Client, OffsetSpec, access_storage_request};
+use quorate_client::internal::access_storage_request;
+use quorate_client::{Client, OffsetSpec};
 use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, StateImageMetadata,
     VoterListener,

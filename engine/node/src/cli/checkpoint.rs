@@ -3,20 +3,16 @@
 use super::CliError;
 use super::args::{BootstrapAddresses, CheckpointArgs};
 use super::connect::{client_options, connect, run_client_command as run_on_quorum};
-use super::copy::{copy_log, fetch_cleanup_policy};
+use super::copy::{copy_log, fetch_cleanup_policy, fetch_header_before};
 use super::output::Output;
 use quorate_archive::progress::Meter;
-use quorate_client::{Client, OffsetSpec, Search};
-use quorate_format::{BatchHeader, batches};
+use quorate_client::internal::BatchSource;
+use quorate_client::{OffsetSpec, Search};
+use quorate_format::BatchHeader;
 use quorate_raft::Offset;
 use quorate_storage::{CheckpointWriter, is_log_dir};
 use quorate_wire::ListenerKind;
 use std::io;
-
-/// The maximum wait of a Fetch. It is zero because the requested records are already committed.
-const FETCH_WAIT_MS: i32 = 0;
-/// The maximum number of record bytes per Fetch response.
-const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// Writes the checkpoint file and prints its path.
 pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
@@ -39,7 +35,7 @@ async fn write_checkpoint(args: &CheckpointArgs, search: Search) -> Result<(), C
         return Err(CliError::Trimmed { start });
     }
     let end = client.list_offsets(OffsetSpec::Latest).await?;
-    let Some(mut last) = fetch_preceding_batch_header(&mut client, end).await? else {
+    let Some(mut last) = fetch_header_before(&mut client, end, BatchSource::Leader).await? else {
         return Err(CliError::NothingCommitted);
     };
     let checkpoint = CheckpointWriter::create(&args.to, end, last.epoch, last.max_timestamp);
@@ -60,27 +56,4 @@ async fn write_checkpoint(args: &CheckpointArgs, search: Search) -> Result<(), C
     let mut out = Output::new();
     out.write_line(path.display())?;
     Ok(out.flush()?)
-}
-
-/// Fetches the header of the last batch before `end`, or returns `None` if there is none.
-async fn fetch_preceding_batch_header(
-    client: &mut Client,
-    end: Offset,
-) -> Result<Option<BatchHeader>, CliError> {
-    if end == Offset(0) {
-        return Ok(None);
-    }
-    let last = Offset(end.0 - 1);
-    let fetched = client
-        .fetch(last, FETCH_WAIT_MS, FETCH_BYTES_MAX)
-        .await?
-        .records;
-    let batch = batches(&fetched).next().transpose();
-    Ok(batch
-        .map_err(corrupt_batch_error(last))?
-        .map(|(header, _)| header))
-}
-
-fn corrupt_batch_error(offset: Offset) -> impl Fn(quorate_format::BatchError) -> CliError {
-    move |source| CliError::Batch { offset, source }
 }

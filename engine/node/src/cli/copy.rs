@@ -2,17 +2,11 @@
 
 use super::CliError;
 use quorate_archive::progress::Meter;
+use quorate_client::internal::{BatchSource, BatchStream, BatchStreamError};
 use quorate_client::{Client, OffsetSpec};
-use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, ConditionSettings, batches};
+use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, ConditionSettings};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::OFFSET_GAP;
-
-/// The maximum wait of a Fetch. The leader waits only if it has no committed records to return.
-const FETCH_WAIT_MS: i32 = 500;
-/// The maximum number of record bytes per Fetch response.
-const FETCH_BYTES_MAX: i32 = 4 << 20;
-/// The number of consecutive responses without new records after which the copy fails.
-const EMPTY_RESPONSES_MAX: u32 = 30;
 
 /// Calls `add` for each committed batch from `start`. Returns the end offset of the copy and the
 /// cleanup policy at the end. `policy` is the one read before the copy.
@@ -28,38 +22,21 @@ pub(super) async fn copy_log(
     mut add: impl FnMut(&BatchHeader, &[u8]) -> Result<(), CliError>,
 ) -> Result<(Offset, CleanupPolicy), CliError> {
     let begun_at = client.list_offsets(OffsetSpec::FirstSegment).await?;
-    let mut next = start;
+    let mut stream = BatchStream::new(start, BatchSource::Leader);
     let mut bytes = 0;
     let mut offsets = 0;
-    let mut empty = 0;
     let ended_at = loop {
-        let from = next;
+        let from = stream.position();
         let leader = client.leader_address().cloned();
         let end = client.list_offsets(OffsetSpec::Latest).await?;
-        while next < end {
-            let fetched = client
-                .fetch(next, FETCH_WAIT_MS, FETCH_BYTES_MAX)
-                .await?
-                .records;
-            empty += 1;
+        while stream.fetch_before(client, end).await? {
             // Keep batches beyond `end` too, because compaction may have removed all earlier ones.
-            for batch in batches(&fetched) {
-                let offset = next;
-                let (header, range) = batch.map_err(|source| CliError::Batch { offset, source })?;
-                if header.end_offset() > next {
-                    bytes += range.len() as u64;
-                    offsets += estimate_used_offsets(header.end_offset().0 - next.0);
-                    add(&header, &fetched[range])?;
-                    (next, empty) = (header.end_offset(), 0);
-                }
+            while let Some(batch) = stream.next_batch()? {
+                bytes += batch.bytes.len() as u64;
+                offsets += estimate_used_offsets(stream.position().0 - batch.read_from.0);
+                add(&batch.header, &batch.bytes)?;
             }
-            if empty == EMPTY_RESPONSES_MAX {
-                return Err(CliError::NoAnswer {
-                    seconds: f64::from(EMPTY_RESPONSES_MAX) * f64::from(FETCH_WAIT_MS) / 1000.0,
-                    answers: format!("the leader returns no records from offset {next} to {end}"),
-                });
-            }
-            let left = estimate_used_offsets((end.0 - next.0).max(0));
+            let left = estimate_used_offsets((end.0 - stream.position().0).max(0));
             meter.tell(bytes, estimate_total_bytes(bytes, offsets, offsets + left));
         }
         let own = client.list_offsets(OffsetSpec::FirstSegment).await?;
@@ -76,8 +53,22 @@ pub(super) async fn copy_log(
         Some(Ok(ms)) if ended_at > begun_at && meter.elapsed_ms() >= ms => {
             Err(CliError::SavedTooSlowly { ms })
         }
-        _ => Ok((next, last_policy)),
+        _ => Ok((stream.position(), last_policy)),
     }
+}
+
+/// Fetches the header of the last batch before `end`, or returns `None` if there is none.
+pub(super) async fn fetch_header_before(
+    client: &mut Client,
+    end: Offset,
+    source: BatchSource,
+) -> Result<Option<BatchHeader>, BatchStreamError> {
+    if end == Offset(0) {
+        return Ok(None);
+    }
+    let mut stream = BatchStream::new(Offset(end.0 - 1), source);
+    stream.fetch(client).await?;
+    Ok(stream.next_batch()?.map(|batch| batch.header))
 }
 
 /// Finds the lowest offset that a consumer may fetch, by binary search.

@@ -6,6 +6,7 @@ use super::connect::{client_options, connect, run_client_command as run_on_quoru
 use super::output::Output;
 use super::voters::{format_target_voters, promotion_wait_reason};
 use crate::logging;
+use quorate_client::internal::target_voters;
 use quorate_client::{Search, TargetInfo, TargetWait};
 use quorate_format::wall_clock::unix_ms;
 use quorate_observe::admin::ProblemJson;
@@ -174,7 +175,7 @@ impl QuorumReport {
         let leader_end = leader_log_end_offset(partition);
         let replica =
             |replica: &DescribedReplica| Replica::from_described_replica(replica, leader_end);
-        let targets = TargetInfo::all_from_response(partition);
+        let targets = target_voters(partition);
         Some(Self {
             leader_id: partition.leader_id,
             leader_epoch: partition.leader_epoch.0,

@@ -2,6 +2,7 @@
 
 use crate::dev::DevError;
 use quorate_archive::ArchiveError;
+use quorate_client::internal::BatchStreamError;
 use quorate_client::{ClientError, KeyError};
 use quorate_config::ConfigError;
 use quorate_config::format::FormatError;
@@ -304,6 +305,19 @@ impl Failure {
 /// Returns an error that is printed as `message` alone.
 pub(super) fn invalid_request(message: impl Into<String>) -> CliError {
     io::Error::new(io::ErrorKind::InvalidInput, message.into()).into()
+}
+
+impl From<BatchStreamError> for CliError {
+    fn from(error: BatchStreamError) -> Self {
+        match error {
+            BatchStreamError::Client(error) => Self::Client(error),
+            BatchStreamError::Corrupt { offset, source } => Self::Batch { offset, source },
+            BatchStreamError::Stalled { waited, .. } => Self::NoAnswer {
+                seconds: waited.as_secs_f64(),
+                answers: error.to_string(),
+            },
+        }
+    }
 }
 
 impl From<ArchiveError> for CliError {

@@ -4,20 +4,15 @@ use super::CliError;
 use super::args::{BootstrapAddresses, TailArgs};
 use super::connect::{connect_reader, run_client_command as run_on_quorum};
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
-use bytes::Bytes;
-use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
-use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
+use quorate_client::internal::{BatchSource, BatchStream};
+use quorate_client::{Client, ClientError, OffsetSpec, Search};
+use quorate_format::{Decompressor, MetadataRecord, Record, decode_metadata_record};
 use quorate_raft::{ErrorCode, Offset};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-
-/// The maximum wait of a Fetch. A hung leader cannot be detected sooner than this.
-const FETCH_WAIT_MS: i32 = 500;
-/// The maximum number of record bytes per Fetch response.
-const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// Prints committed records, starting at `--from`, at the last `--lines` or at the beginning of the
 /// log.
@@ -61,30 +56,30 @@ fn is_out_of_range(error: &CliError) -> bool {
         if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE))
 }
 
-/// Prints the records from `next` on, or only the last `--lines` of them.
+/// Prints the records at `from` and after it, or only the last `--lines` of them.
 async fn print_from(
     client: &mut Client,
     args: &TailArgs,
-    mut next: Offset,
+    mut from: Offset,
     printer: &mut Printer,
 ) -> Result<(), CliError> {
     let mut end = client.list_offsets(OffsetSpec::Latest).await?;
-    if next > end {
-        return Err(CliError::BeyondEnd { from: next, end });
+    if from > end {
+        return Err(CliError::BeyondEnd { from, end });
     }
     if let Some(count) = args.lines {
-        next = find_tail_start_offset(client, next..end, count).await?;
+        from = find_tail_start_offset(client, from..end, count).await?;
     }
-    let mut decompressor = Decompressor::new();
-    let mut from = next;
     let mut may_use_replicas = args.source.replicas.is_some();
     loop {
         let leader = client.leader_address().cloned();
-        while args.follow || next < end {
-            let fetched = fetch(client, next, args.follow, may_use_replicas).await?;
-            next = visit_records(next, &fetched.records, &mut decompressor, |record| {
-                printer.print(record)
-            })?;
+        let source = match may_use_replicas {
+            true => BatchSource::Replicas,
+            false => BatchSource::Leader,
+        };
+        let mut stream = BatchStream::new(from, source);
+        while fetch_more(client, &mut stream, (!args.follow).then_some(end)).await? {
+            visit_records(&mut stream, |record| printer.print(record))?;
             printer.out.flush()?;
         }
         // A snapshot omits superseded records, including tombstones, and their replacements may lie
@@ -95,44 +90,39 @@ async fn print_from(
             return Ok(());
         }
         may_use_replicas = false;
-        (from, end) = (next, client.list_offsets(OffsetSpec::Latest).await?);
-        if next >= end {
+        from = stream.position();
+        end = client.list_offsets(OffsetSpec::Latest).await?;
+        if from >= end {
             return Ok(());
         }
     }
 }
 
-/// Fetches records at `from`. With `follow`, retries indefinitely while there is no leader.
-async fn fetch(
+/// Fetches the next batches, or returns `false` if the stream has reached `end`. Without an `end`,
+/// this follows the log, and waits out any time without a leader.
+async fn fetch_more(
     client: &mut Client,
-    from: Offset,
-    follow: bool,
-    may_use_replicas: bool,
-) -> Result<FetchResult, CliError> {
+    stream: &mut BatchStream,
+    end: Option<Offset>,
+) -> Result<bool, CliError> {
     let restored_at = client.restored_at();
-    loop {
-        let fetched = if may_use_replicas {
-            client
-                .fetch_preferring_replicas(from, FETCH_WAIT_MS, FETCH_BYTES_MAX)
-                .await
-        } else {
-            client.fetch(from, FETCH_WAIT_MS, FETCH_BYTES_MAX).await
-        };
-        match fetched {
-            Err(error @ ClientError::GaveUp { .. }) if follow => {
+    let has_fetched = match end {
+        Some(end) => stream.fetch_before(client, end).await,
+        None => match stream.fetch(client).await {
+            Err(error @ ClientError::GaveUp { .. }) => {
                 tracing::warn!(%error, "no leader responded: trying again");
+                Ok(true)
             }
-            fetched => {
-                if client.restored_at() != restored_at {
-                    tracing::warn!(
-                        "the log was restored or recovered, so printed records before offset \
-                         {from} may be gone"
-                    );
-                }
-                return Ok(fetched?);
-            }
-        }
+            fetched => fetched.map(|()| true).map_err(Into::into),
+        },
+    };
+    if client.restored_at() != restored_at {
+        tracing::warn!(
+            "the log was restored or recovered, so printed records before offset {} may be gone",
+            stream.position()
+        );
     }
+    Ok(has_fetched?)
 }
 
 /// Returns the offset of the first of the last `count` records in `range`. Offsets have gaps, so
@@ -142,15 +132,13 @@ async fn find_tail_start_offset(
     mut range: Range<Offset>,
     mut count: usize,
 ) -> Result<Offset, CliError> {
-    let mut decompressor = Decompressor::new();
     let mut width = i64::try_from(count).unwrap_or(i64::MAX);
     while count > 0 && !range.is_empty() {
         let window = Offset(range.end.0 - width).max(range.start)..range.end;
         let mut newest = VecDeque::new();
-        let mut next = window.start;
-        while next < window.end {
-            let fetched = fetch(client, next, false, true).await?;
-            next = visit_records(next, &fetched.records, &mut decompressor, |record| {
+        let mut stream = BatchStream::new(window.start, BatchSource::Replicas);
+        while fetch_more(client, &mut stream, Some(window.end)).await? {
+            visit_records(&mut stream, |record| {
                 if record.offset < window.end {
                     newest.push_front(record.offset);
                     newest.truncate(count);
@@ -168,30 +156,20 @@ async fn find_tail_start_offset(
     Ok(range.end)
 }
 
-/// Visits the records in `bytes` at or after `from`, and returns the next offset to fetch.
+/// Visits the records that `stream` has fetched.
 fn visit_records(
-    from: Offset,
-    bytes: &Bytes,
-    decompressor: &mut Decompressor,
+    stream: &mut BatchStream,
     mut visit: impl FnMut(&Record<'_>) -> io::Result<()>,
-) -> Result<Offset, CliError> {
-    let mut next = from;
-    let broken = |offset| move |source| CliError::Batch { offset, source };
-    for batch in batches(bytes) {
-        let (header, range) = batch.map_err(broken(next))?;
-        // Control batches concern replicas only.
-        if !header.is_control() {
-            let broken = broken(header.base_offset);
-            for record in decompressor.records(&bytes[range]).map_err(&broken)? {
-                let record = record.map_err(&broken)?;
-                if record.offset >= from {
-                    visit(&record)?;
-                }
-            }
+) -> Result<(), CliError> {
+    let mut decompressor = Decompressor::new();
+    while let Some(batch) = stream.next_batch()? {
+        let offset = batch.header.base_offset;
+        let corrupt = |source| CliError::Batch { offset, source };
+        for record in batch.records(&mut decompressor).map_err(corrupt)? {
+            visit(&record.map_err(corrupt)?)?;
         }
-        next = next.max(header.end_offset());
     }
-    Ok(next)
+    Ok(())
 }
 
 struct Printer {

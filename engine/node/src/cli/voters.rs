@@ -5,9 +5,8 @@ use super::CliError;
 use super::args::{Bootstrap, BootstrapAddresses, ReassignArgs, VoterArgs};
 use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::output::Output;
-use quorate_client::{
-    Client, QuorumInfo, ReassignmentTracker, TargetInfo, TargetWait, format_node_ids,
-};
+use quorate_client::internal::{ReassignmentTracker, format_node_ids};
+use quorate_client::{Client, QuorumInfo, TargetInfo, TargetWait};
 use quorate_format::wall_clock::unix_ms;
 use quorate_wire::problems::{ProblemKind, describe};
 use std::time::Duration;

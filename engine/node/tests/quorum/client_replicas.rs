@@ -8,6 +8,7 @@ use crate::common::{
     AuthMethod, Deadline, QUORATE, Secured, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter,
     run, scrape, scratch_dir, voters, wait_for,
 };
+use quorate_client::internal::{BatchSource, BatchStream};
 use quorate_client::{Client, ClientBuilder, KeyError, NodeId, Offset, SharedKeys, Start};
 use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{Network, Voters, VotersBuilder};
@@ -241,7 +242,9 @@ async fn replicas_serve_each_listener_of_a_secured_quorum() -> TestResult {
         wanted.retain(|address| *address != leader);
         while !(client.leader_address()).is_some_and(|one| wanted.contains(&one.to_string())) {
             deadline.check("the replica serves");
-            client.fetch_preferring_replicas(offset, 0, 1).await?;
+            BatchStream::new(offset, BatchSource::Replicas)
+                .fetch(&mut client)
+                .await?;
             sleep(Duration::from_millis(50)).await;
         }
         assert_eq!(client.list("key").await?.entries[0].offset, offset);

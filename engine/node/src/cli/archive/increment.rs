@@ -9,19 +9,15 @@
 //! lie between its end and the end of the log, so those offsets may have a hole.
 
 use crate::cli::backup_source::{BackupSource, LogContent};
-use crate::cli::error::{CliError, invalid_request};
+use crate::cli::copy::fetch_header_before;
+use crate::cli::error::CliError;
 use quorate_archive::progress::Meter;
 use quorate_archive::{BatchId, Manifest, NewFile};
-use quorate_client::{Bytes, Client, ClientError, OffsetSpec};
-use quorate_format::{BatchHeader, batches};
-use quorate_raft::{ErrorCode, Offset};
-use quorate_wire::fetch_state::FetchStateRequest;
-
-const FETCH_WAIT_MS: i32 = 500;
-const FETCH_BYTES_MAX: i32 = 4 << 20;
-
-/// The number of consecutive responses without a batch after which the run fails.
-const EMPTY_RESPONSES_MAX: u32 = 30;
+use quorate_client::internal::{BatchSource, BatchStream};
+use quorate_client::{Client, OffsetSpec};
+use quorate_format::BatchHeader;
+use quorate_raft::Offset;
+use std::ops::Range;
 
 /// The size above which a piece shows its progress.
 const SILENT_BYTES_MAX: u64 = 16 << 20;
@@ -50,35 +46,22 @@ fn replaces(header: &BatchHeader, archived: BatchId) -> bool {
     found.offset < archived.end_offset && !is_remainder
 }
 
-impl BackupSource {
-    /// Reads the batch that has `from` or follows it, and possibly more. Returns `None` if the log
-    /// lacks that offset.
-    async fn read_batches(
-        &self,
-        client: &mut Client,
-        from: Offset,
-    ) -> Result<Option<Bytes>, ClientError> {
-        let read = match self.content {
-            LogContent::Records(_) => {
-                let fetch =
-                    client.fetch_preferring_uncompacted(from, FETCH_WAIT_MS, FETCH_BYTES_MAX);
-                fetch.await.map(|fetched| fetched.records)
-            }
-            LogContent::StateMachine(_) => {
-                let request = FetchStateRequest {
-                    offset: from,
-                    ..FetchStateRequest::default()
-                };
-                let response = client.fetch_state_backup(request).await;
-                response.map(|response| response.bytes.unwrap_or_default())
-            }
-        };
-        match read {
-            Err(error) if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => Ok(None),
-            read => read.map(Some),
-        }
-    }
+/// Returns whether a batch begins at `offset`, and compaction has removed none of its records.
+fn is_whole_and_begins_at(header: &BatchHeader, offset: Offset) -> bool {
+    header.base_offset == offset && header.count == header.last_offset_delta + 1
+}
 
+/// Shows the progress of a large piece that has the `copied` offsets so far.
+fn report_progress(meter: &mut Meter, file: &NewFile<'_>, copied: Range<Offset>, end: Offset) {
+    let bytes = file.batch_bytes();
+    if bytes > SILENT_BYTES_MAX {
+        let bytes_per_offset = bytes / copied.end.0.abs_diff(copied.start.0);
+        let left = (end.0 - copied.end.0).max(0).cast_unsigned() * bytes_per_offset;
+        meter.tell(bytes, bytes + left);
+    }
+}
+
+impl BackupSource {
     /// Returns whether a later run can read this batch again, as long as it is in the log.
     /// Consumers do not get the control batches at the end of the log.
     pub(super) fn is_comparable(&self, header: &BatchHeader) -> bool {
@@ -90,13 +73,14 @@ impl BackupSource {
         &self,
         client: &mut Client,
         end: Offset,
-    ) -> Result<Option<BatchId>, ClientError> {
-        if matches!(self.content, LogContent::Records(_)) || end == Offset(0) {
+    ) -> Result<Option<BatchId>, CliError> {
+        if matches!(self.content, LogContent::Records(_)) {
             return Ok(None);
         }
-        let bytes = self.read_batches(client, Offset(end.0 - 1)).await?;
-        let header = bytes.and_then(|bytes| BatchHeader::parse(&bytes).ok());
-        Ok(header.as_ref().map(BatchId::from))
+        match fetch_header_before(client, end, BatchSource::StateMachine).await {
+            Err(error) if error.is_out_of_range() => Ok(None),
+            header => Ok(header?.as_ref().map(BatchId::from)),
+        }
     }
 
     /// Adds the batches after the run `head` to `file`. `is_proven` says whether the log is known
@@ -127,79 +111,75 @@ impl BackupSource {
         };
         // The records from this offset on must all be there.
         let needed_from = archived_end.max(quiet_end);
-        let mut unchecked = last_batch;
-        let mut next = last_batch.map_or(log_start.min(archived_end), |last| Offset(last.offset));
         let skips_comparison = is_proven && archived_end <= quiet_end;
-        if skips_comparison {
-            (unchecked, next) = (None, archived_end);
-        }
-        let mut empty_count = 0;
-        'fetch: while next < wanted_end {
+        let mut unchecked = last_batch.filter(|_| !skips_comparison);
+        let from = match unchecked {
+            Some(last) => Offset(last.offset),
+            None if skips_comparison => archived_end,
+            None => log_start.min(archived_end),
+        };
+        let mut stream = BatchStream::new(from, self.batch_source());
+        loop {
             // A response from a snapshot is compacted to its end. One that begins later may not be.
-            let may_skip = next < needed_from;
-            let Some(bytes) = self.read_batches(client, next).await? else {
-                if !may_skip || unchecked.is_some() {
-                    return Ok(Increment::Removed);
-                }
-                next = needed_from;
-                continue;
-            };
-            empty_count += 1;
-            for batch in batches(&bytes) {
-                let offset = next;
-                let (header, range) = batch.map_err(|source| CliError::Batch { offset, source })?;
-                let id = BatchId::from(&header);
+            let may_skip = stream.position() < needed_from;
+            match stream.fetch_before(client, wanted_end).await {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) if !error.is_out_of_range() => return Err(error.into()),
+                Err(_) if may_skip && unchecked.is_none() => stream.seek(needed_from),
+                Err(_) => return Ok(Increment::Removed),
+            }
+            while let Some(batch) = stream.next_batch()? {
+                let (header, id) = (&batch.header, BatchId::from(&batch.header));
                 if let Some(archived) = unchecked.take() {
                     if id != archived {
-                        // Only a base can end with a batch that compaction had changed.
-                        let is_original = head.run > 0 || archived.offset >= head.start_offset;
-                        if is_original && replaces(&header, archived) {
-                            return Ok(Increment::RolledBack);
-                        }
-                        return self.explain_difference(client, next).await;
+                        return self
+                            .explain_difference(client, head, archived, header)
+                            .await;
                     }
                 } else if header.base_offset < archived_end && !skips_comparison {
-                    if self.is_comparable(&header) {
+                    if self.is_comparable(header) {
                         return Ok(Increment::RolledBack);
                     }
-                } else if header.base_offset != next.max(archived_end)
-                    || header.count != header.last_offset_delta + 1
-                {
-                    if !may_skip {
-                        return Ok(Increment::Removed);
-                    }
-                    next = next.max(needed_from);
-                    continue 'fetch;
-                } else {
-                    file.add(&bytes[range])?;
-                    if self.is_comparable(&header) {
+                } else if is_whole_and_begins_at(header, batch.read_from.max(archived_end)) {
+                    file.add(&batch.bytes)?;
+                    if self.is_comparable(header) {
                         last_batch = Some(id);
                     }
+                } else if may_skip {
+                    stream.seek(batch.read_from.max(needed_from));
+                } else {
+                    return Ok(Increment::Removed);
                 }
-                (next, empty_count) = (header.end_offset(), 0);
             }
-            if file.batch_bytes() > SILENT_BYTES_MAX {
-                let bytes_per_offset = file.batch_bytes() / next.0.abs_diff(archived_end.0);
-                let left = (wanted_end.0 - next.0).max(0).cast_unsigned() * bytes_per_offset;
-                meter.tell(file.batch_bytes(), file.batch_bytes() + left);
-            }
-            if empty_count >= EMPTY_RESPONSES_MAX {
-                let text = format!("the leader returns no records from offset {next}. Try again");
-                return Err(invalid_request(text));
-            }
+            report_progress(meter, file, archived_end..stream.position(), wanted_end);
         }
-        let end = next.max(archived_end);
+        let end = stream.position().max(archived_end);
         Ok(Increment::Copied { end, last_batch })
     }
 
-    /// Tells why the log has another batch at `offset` than the archive.
+    fn batch_source(&self) -> BatchSource {
+        match self.content {
+            LogContent::Records(_) => BatchSource::Uncompacted,
+            LogContent::StateMachine(_) => BatchSource::StateMachine,
+        }
+    }
+
+    /// Tells why the log has the batch `found` where the run `head` ends with `archived`.
     async fn explain_difference(
         &self,
         client: &mut Client,
-        offset: Offset,
+        head: &Manifest,
+        archived: BatchId,
+        found: &BatchHeader,
     ) -> Result<Increment, CliError> {
+        // Only a base can end with a batch that compaction had changed.
+        let is_original = head.run > 0 || archived.offset >= head.start_offset;
+        if is_original && replaces(found, archived) {
+            return Ok(Increment::RolledBack);
+        }
         let is_compacted = matches!(self.content, LogContent::Records(_))
-            && offset < client.list_offsets(OffsetSpec::FirstSegment).await?;
+            && archived.offset < client.list_offsets(OffsetSpec::FirstSegment).await?.0;
         Ok(match is_compacted {
             true => Increment::Removed,
             false => Increment::RolledBack,

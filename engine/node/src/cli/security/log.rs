@@ -8,7 +8,8 @@ use crate::cli::connect::{
     client_options, client_security, connect, run_client_command as run_on_quorum,
 };
 use crate::cli::output::print_lines;
-use quorate_client::{Client, access_storage_request};
+use quorate_client::Client;
+use quorate_client::internal::access_storage_request;
 use quorate_net::access::{ask, list_users};
 use quorate_raft::NodeId;
 use quorate_security::SecurityError;

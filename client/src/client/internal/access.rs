@@ -19,7 +19,6 @@ use std::cell::Cell;
 
 /// Builds a request that asks where a node stores users and ACL rules. Kafka's nodes respond with
 /// one unknown user instead.
-#[doc(hidden)]
 #[must_use]
 pub fn access_storage_request() -> DescribeUserScramCredentialsRequest {
     DescribeUserScramCredentialsRequest {
@@ -29,7 +28,6 @@ pub fn access_storage_request() -> DescribeUserScramCredentialsRequest {
     }
 }
 
-#[doc(hidden)]
 impl Client {
     /// Returns the leader's access control status, or the default if the leader is a Kafka node or
     /// has security disabled.
@@ -68,6 +66,7 @@ impl Client {
         })
     }
 
+    /// Adds ACL rules and waits for the commit.
     pub async fn create_acls(&mut self, request: CreateAclsRequest) -> Result<(), ClientError> {
         at_leader!(self, |session| async {
             let call = session

@@ -13,7 +13,6 @@ impl Client {
     ///
     /// # Errors
     /// Fails if no leader responds before the deadline.
-    #[doc(hidden)]
     pub async fn query_state_machine(&mut self, request: &[u8]) -> Result<Bytes, ClientError> {
         at_leader!(self, |session| session.query_state_machine(request))
     }

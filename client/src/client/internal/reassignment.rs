@@ -16,7 +16,6 @@ const STALE_DIRECTORY_LAG_MS: i64 = 1_000;
 const STALE_DIRECTORY_POLLS_MAX: u32 = 15;
 
 /// Tracks the progress of a voter reassignment across quorum descriptions.
-#[doc(hidden)]
 pub struct ReassignmentTracker {
     /// The desired voters. If `None`, they are taken from the first quorum description.
     target_voters: Option<BTreeSet<NodeId>>,
@@ -90,7 +89,6 @@ impl ReassignmentTracker {
 }
 
 /// Formats node ids as a comma-separated list, as `--voters` expects.
-#[doc(hidden)]
 pub fn format_node_ids(ids: impl Iterator<Item = NodeId>) -> String {
     let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
     ids.join(",")

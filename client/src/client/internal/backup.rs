@@ -8,13 +8,12 @@ use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 
 impl Client {
     /// Returns the end offset of the leader's newest snapshot. This needs `conditions=on`.
-    #[doc(hidden)]
     pub async fn newest_snapshot_end(&self) -> Result<Offset, KeyError> {
         let offsets = self.pipelines.log_offsets(ReadPriority::Ordinary).await?;
         Ok(offsets.snapshot_end)
     }
 
-    #[doc(hidden)]
+    /// Reads a part of a state machine's snapshot or log from the leader.
     pub async fn fetch_state_backup(
         &mut self,
         request: FetchStateRequest,
