@@ -8,10 +8,10 @@ mod call_runner;
 pub(crate) mod config;
 mod directory;
 mod free_port;
+#[cfg(feature = "internal")]
+pub mod internal;
 mod lifecycle;
 pub(crate) mod node;
-pub(crate) mod peer_exchange;
-pub(crate) mod peer_probe;
 pub(crate) mod recovery;
 pub(crate) mod start_error;
 pub(crate) mod test_quorum;

@@ -1,6 +1,6 @@
 //! Metrics and rate-limited warnings for the resource limits that clients hit.
 
-use quorate_engine::exposition::{Exposition, MetricType};
+use quorate_engine::internal::exposition::{Exposition, MetricType};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;

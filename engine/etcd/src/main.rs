@@ -28,7 +28,7 @@ fn run() -> Result<(), Box<dyn Error>> {
         Ok(write!(io::stdout(), "{USAGE}")?)
     } else if has(&["--version", "-version"]) {
         let own = env!("CARGO_PKG_VERSION");
-        let kind = quorate_engine::BUILD_KIND_SUFFIX;
+        let kind = quorate_engine::internal::BUILD_KIND_SUFFIX;
         Ok(writeln!(
             io::stdout(),
             "etcd Version: {ETCD_VERSION}\nquorate-etcd {own}{kind}"

@@ -53,7 +53,7 @@ use cluster::ClusterConfig;
 use decision::{StartAction, StartFacts};
 use flags::Flags;
 use preparation::Preparation;
-use quorate_engine::{BackupWriter, is_restore_abandoned};
+use quorate_engine::internal::{BackupWriter, is_restore_abandoned};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;

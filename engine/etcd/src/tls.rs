@@ -1,7 +1,7 @@
 //! Maps etcd's separate PEM files to the engine's loader, reload schedule and verifier.
 
 use quorate_engine::CertificateRules;
-use quorate_engine::tls_parts::{
+use quorate_engine::internal::tls_parts::{
     FileReader, ReloadSchedule, certified_key, expiry_warnings, parse_certificates_lenient,
     parse_private_key, server_chain_verifier,
 };

@@ -7,6 +7,7 @@ mod next_start;
 mod old_address;
 mod opened;
 mod other_quorum;
+pub mod peer_probe;
 mod placement;
 mod ports;
 mod repair;

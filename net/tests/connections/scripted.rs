@@ -4,6 +4,7 @@ use bytes::Bytes;
 use quorate_client::ClientOptions;
 use quorate_net::{Connection, Limits};
 use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::api_versions::ApiVersionsResponse;
 use quorate_wire::apis::api_versions_response;
 use quorate_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use quorate_wire::describe_quorum::{
@@ -70,19 +71,34 @@ impl Port {
         kind: ListenerKind,
         script: impl FnMut(&ApiRequest) -> Reply + Send + 'static,
     ) -> Receiver<ApiRequest> {
+        self.serve_with_handshake(kind, |_| {}, script)
+    }
+
+    /// Serves like [`Self::serve`], but lets `handshake` edit each ApiVersions response.
+    pub fn serve_with_handshake(
+        self,
+        kind: ListenerKind,
+        handshake: impl Fn(&mut ApiVersionsResponse) + Clone + Send + 'static,
+        script: impl FnMut(&ApiRequest) -> Reply + Send + 'static,
+    ) -> Receiver<ApiRequest> {
         let (told, requests) = channel();
         let script = Arc::new(Mutex::new(script));
         thread::spawn(move || {
             for stream in self.0.incoming() {
                 let script = Arc::clone(&script);
-                let told = told.clone();
+                let (told, handshake) = (told.clone(), handshake.clone());
                 let mut on_request = move |request: ApiRequest| {
                     let reply = script.lock().expect("no script panics")(&request);
                     let _ = told.send(request);
                     reply
                 };
                 thread::spawn(move || {
-                    serve_one(stream.expect("a connection"), kind, &mut on_request)
+                    serve_one(
+                        stream.expect("a connection"),
+                        kind,
+                        handshake,
+                        &mut on_request,
+                    )
                 });
             }
         });
@@ -93,6 +109,7 @@ impl Port {
 fn serve_one(
     mut stream: TcpStream,
     kind: ListenerKind,
+    handshake: impl Fn(&mut ApiVersionsResponse),
     script: &mut impl FnMut(ApiRequest) -> Reply,
 ) {
     let mut connection = Connection::new(kind, Limits::default());
@@ -106,7 +123,9 @@ fn serve_one(
             let version = inbound.header.api_version;
             let reply = match inbound.request {
                 ApiRequest::ApiVersions(request) => {
-                    Reply::Answer(api_versions_response(kind, version, &request).into())
+                    let mut response = api_versions_response(kind, version, &request);
+                    handshake(&mut response);
+                    Reply::Answer(response.into())
                 }
                 other => script(other),
             };
@@ -174,13 +193,19 @@ pub fn produced(error_code: ErrorCode, base_offset: i64) -> Reply {
 
 /// Builds a Fetch response with the chunks in `records`, log start offset 2 and high watermark 8.
 pub fn fetched(records: &[&'static str]) -> Reply {
-    let records = records
-        .iter()
-        .map(|part| Bytes::from_static(part.as_bytes()));
+    fetched_bytes(
+        records
+            .iter()
+            .map(|part| Bytes::from_static(part.as_bytes())),
+    )
+}
+
+/// Builds a response like [`fetched`] from binary chunks.
+pub fn fetched_bytes(records: impl IntoIterator<Item = Bytes>) -> Reply {
     let partition = FetchPartitionResponse {
         high_watermark: Offset(8),
         log_start_offset: Offset(2),
-        records: records.collect(),
+        records: records.into_iter().collect(),
         ..Default::default()
     };
     let topic = FetchTopicResponse {

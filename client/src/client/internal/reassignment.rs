@@ -26,6 +26,8 @@ pub struct ReassignmentTracker {
 }
 
 impl ReassignmentTracker {
+    /// Creates a tracker for a reassignment to `wanted`, or else to the first target that it sees.
+    #[must_use]
     pub fn new(wanted: Option<&[NodeId]>) -> Self {
         Self {
             target_voters: wanted.map(|ids| ids.iter().copied().collect()),

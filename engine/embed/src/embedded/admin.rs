@@ -135,47 +135,6 @@ impl<S: StateMachine> Node<S> {
         })
     }
 
-    /// Announces this leader once to the observer `id` at `address`, which may know none of the
-    /// current voters. Nothing reports whether the announcement has arrived.
-    #[doc(hidden)]
-    pub fn invite_observer(&self, id: i32, address: &str) {
-        let link = &self.inner.admin_call_runner.channels;
-        if let Ok(endpoint) = quorate_config::parse_remote(address) {
-            link.observers_to_invite
-                .force_push(quorate_raft::Peer { id, endpoint });
-            link.wake_raft_loop();
-        }
-    }
-
-    /// Returns a view of what the node has made durable.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn durable_progress(&self) -> std::sync::Arc<quorate_runtime::durable::DurableProgress> {
-        let durable = self.inner.admin_call_runner.channels.durable_progress.get();
-        durable.cloned().expect("the node has started")
-    }
-
-    /// Returns a handle with which the application reports a problem of this node.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn local_problem_reporter(&self) -> quorate_runtime::own_problem::LocalProblemReporter {
-        let problem = self
-            .inner
-            .admin_call_runner
-            .channels
-            .local_problem_reporter
-            .get();
-        problem.cloned().expect("the node has started")
-    }
-
-    /// Replaces the JSON documents that the controller listener serves over HTTP, by their paths.
-    #[doc(hidden)]
-    pub fn publish_peer_http_pages(&self, pages: Vec<(&'static str, String)>) {
-        if let Some(published) = self.inner.admin_call_runner.channels.peer_http_pages.get() {
-            published.publish(pages);
-        }
-    }
-
     /// Runs `call` on its own thread. `if_stopped` builds the error to return if shutdown
     /// interrupts the call.
     fn spawn_admin_call<T: Send + 'static>(

@@ -5,10 +5,8 @@ use super::free_port::PortReservation;
 use super::recovery::RecoveryOptions;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remote};
-use quorate_runtime::start::restore::BackupWriter;
 use quorate_state::Error;
 use std::path::{Path, PathBuf, absolute};
-use std::sync::Arc;
 
 /// The source name that error messages show for keys set in code.
 const CODE_SOURCE_NAME: &str = "Config";
@@ -155,17 +153,6 @@ impl Config {
         }
     }
 
-    /// Restores the backup that `write` creates, if all initial voters are empty. Unlike with
-    /// [`restore_if_empty`](Self::restore_if_empty), a node that meets a voter with a log joins it.
-    /// If it had restored the backup by then, it stops with an error and joins at its next start.
-    #[doc(hidden)]
-    pub fn restore_on_demand(self, write: Arc<BackupWriter>) -> Self {
-        Self {
-            empty_directory_action: EmptyDirectoryAction::RestoreOnDemand(write),
-            ..self.found_with_all()
-        }
-    }
-
     /// Forces this node to become the only voter at startup, like `quorate recover`. Use this only
     /// if the majority is permanently lost: **records that this node lacks are lost.** The state
     /// machine then receives [`on_backup_restored`](crate::StateMachine::on_backup_restored).
@@ -188,9 +175,20 @@ impl Config {
         self
     }
 
+    /// Restores the backup that `write` creates, if all initial voters are empty. Unlike with
+    /// [`restore_if_empty`](Self::restore_if_empty), a node that meets a voter with a log joins it.
+    /// If it had restored the backup by then, it stops with an error and joins at its next start.
+    #[cfg(feature = "internal")]
+    pub fn restore_on_demand(self, write: std::sync::Arc<crate::internal::BackupWriter>) -> Self {
+        Self {
+            empty_directory_action: EmptyDirectoryAction::RestoreOnDemand(write),
+            ..self.found_with_all()
+        }
+    }
+
     /// Like [`recover_alone`](Self::recover_alone), but begins a new history even if the log names
     /// no other voter. Voters that joined after the directory was copied then reject this node.
-    #[doc(hidden)]
+    #[cfg(feature = "internal")]
     pub fn recover_copied_directory(mut self) -> Self {
         self.recovery_options.is_copied_directory = true;
         self.should_recover = true;

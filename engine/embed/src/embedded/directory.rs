@@ -23,6 +23,7 @@ pub(super) enum EmptyDirectoryAction {
     Format,
     Restore(PathBuf),
     /// Restore tentatively, or format if another voter has a log.
+    #[cfg_attr(not(feature = "internal"), expect(dead_code))]
     RestoreOnDemand(Arc<BackupWriter>),
 }
 

@@ -46,12 +46,11 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Setup`], for example if a port is in use or the directory belongs to another state
     /// machine. All threads, ports and locks are released.
     pub fn start(config: Config, state: S) -> Result<Self, Error> {
-        Self::start_with_typed_error(config, state).map_err(|error| Error::Setup(error.message))
+        Self::try_start(config, state).map_err(|error| Error::Setup(error.message))
     }
 
     /// Starts a node like [`start`](Self::start), but also returns the cause of a failure.
-    #[doc(hidden)]
-    pub fn start_with_typed_error(config: Config, state: S) -> Result<Self, StartError> {
+    pub(super) fn try_start(config: Config, state: S) -> Result<Self, StartError> {
         if !may_wait_on_this_thread() {
             return Err(StartError::other(
                 "cannot start a node from an internal thread of another node. Use an application \
@@ -148,7 +147,9 @@ impl<S: StateMachine> Node<S> {
     }
 
     /// Combines [`Self::propose_unordered`] and [`Self::propose_with_version`].
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// See [`Self::propose_with_version`].
     pub fn propose_unordered_with_version<'a>(
         &self,
         version: u16,
@@ -228,14 +229,6 @@ impl<S: StateMachine> Node<S> {
     #[must_use]
     pub fn health(&self) -> Health {
         self.inner.lifecycle.channels.apply_progress.health()
-    }
-
-    /// Returns whether this node and its leader refuse each other, so that its state may hold
-    /// changes that the quorum lacks.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_refused(&self) -> bool {
-        self.inner.lifecycle.channels.apply_progress.is_refused()
     }
 
     /// Returns the `host:port` at which peers reach this node. If [`Config::new`] was given port 0,

@@ -1,17 +1,16 @@
 //! Makes a starting node the only voter of its quorum, as `quorate recover` does.
 
-use super::peer_probe::accepts_connections;
 use super::start_error::{StartError, StartErrorCause};
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
 use quorate_runtime::start::error::log_open_error;
+use quorate_runtime::start::peer_probe::accepts_connections;
 use quorate_storage::{
     GapRule, ReplacementLog, SurvivingLog, finish_swap, is_swap_interrupted, lock_dir, lock_log_dir,
 };
 use quorate_wire::KRAFT_VERSIONS;
-use std::error::Error;
 
 /// The options of a recovery.
 #[derive(Clone, Copy, Debug, Default)]
@@ -139,24 +138,4 @@ fn ensure_voters_stopped(
         }
     }
     Ok(())
-}
-
-/// Returns the end of the log that a recovery of the copy in `dir` would keep, and its voters.
-///
-/// # Errors
-/// Fails if the copy cannot be recovered.
-#[doc(hidden)]
-pub fn inspect_copied_log(
-    dir: &std::path::Path,
-) -> Result<(OffsetAndEpoch, Vec<NodeId>), Box<dyn Error>> {
-    finish_swap(dir)?;
-    quorate_storage::trim_live_copy(dir)?;
-    let remains = SurvivingLog::read(dir, DirectoryId::UNDEFINED)?;
-    remains.check_records()?;
-    let log = remains.summary;
-    let voters = match log.voters {
-        Some(set) => set.voters.voters.iter().map(|one| one.key.id).collect(),
-        None => log.configured,
-    };
-    Ok((OffsetAndEpoch::new(log.log_end, log.last_epoch), voters))
 }

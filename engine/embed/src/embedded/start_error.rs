@@ -2,10 +2,11 @@
 //!
 //! The engine's messages advise the author of an application, and name methods of `Config`. A
 //! server with its own flags, such as `quorate-etcd`, words its advice from the typed cause.
+#![cfg_attr(not(feature = "internal"), expect(dead_code))]
 
 use quorate_config::format::FormatError;
 use quorate_raft::{Endpoint, NodeId, Offset};
-use quorate_runtime::start::error::{LiveCopyError, ServerError};
+use quorate_runtime::start::error::ServerError;
 use quorate_storage::{LockError, RecoveryError, StateFileError};
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -93,12 +94,12 @@ fn classify_server_error(error: ServerError) -> StartErrorCause {
         | ServerError::StateFile(
             StateFileError::Missing { .. } | StateFileError::Malformed { .. },
         ) => StartErrorCause::DamagedLog,
-        ServerError::Os { source, .. } => match source.downcast::<LiveCopyError>() {
-            Ok(copy) => StartErrorCause::LiveCopy {
-                damage: copy.damage.to_string(),
-                recoverable_end: copy.recoverable_end,
-            },
-            Err(_) => StartErrorCause::Other,
+        ServerError::LiveCopy {
+            damage,
+            recoverable_end,
+        } => StartErrorCause::LiveCopy {
+            damage: damage.to_string(),
+            recoverable_end,
         },
         _ => StartErrorCause::Other,
     }

@@ -2,7 +2,7 @@
 
 use super::table::ROUTES;
 use crate::api::error::{CANCELED, CODE_NAMES, Result};
-use quorate_engine::exposition::{Exposition, MetricType};
+use quorate_engine::internal::exposition::{Exposition, MetricType};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;

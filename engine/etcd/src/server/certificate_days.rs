@@ -1,6 +1,6 @@
 //! The expiry of the certificates on the client ports, which the engine knows nothing of.
 
-use quorate_engine::tls_parts::{ListenerTlsOptions, effective_expiry_s};
+use quorate_engine::internal::tls_parts::{ListenerTlsOptions, effective_expiry_s};
 use x509_parser::time::ASN1Time;
 
 /// The expiry in Unix seconds. All client ports of the process have the same files.

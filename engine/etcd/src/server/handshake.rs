@@ -7,7 +7,7 @@
 use super::socket::Stream;
 use crate::tls::Files;
 use parking_lot::Mutex;
-use quorate_engine::tls_parts::{
+use quorate_engine::internal::tls_parts::{
     ListenerTlsConfig, ListenerTlsOptions, PeerVerification, common_name,
 };
 use rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;

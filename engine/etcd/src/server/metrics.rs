@@ -4,7 +4,7 @@ use super::member::Member;
 use super::{call_metrics, certificate_days, round_trips, socket};
 use crate::api::messages::ETCD_VERSION;
 use quorate_engine::Pending;
-use quorate_engine::exposition::{Exposition, MetricType};
+use quorate_engine::internal::exposition::{Exposition, MetricType};
 use rustix::process::{Resource, getrlimit};
 use std::sync::atomic::Ordering;
 use std::time::Duration;

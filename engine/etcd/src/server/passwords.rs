@@ -57,7 +57,7 @@ impl PasswordHasher {
         let (done, result) = oneshot::channel();
         let thread = std::thread::Builder::new().name("passwords".into());
         let begun = thread.spawn(move || {
-            quorate_engine::run_as_batch_thread();
+            quorate_engine::internal::run_as_batch_thread();
             let _ = done.send(work());
             drop(turn);
         });

@@ -8,7 +8,7 @@ use super::{members, peer_probe};
 use crate::state::ids::member_id;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use quorate_engine::exposition::{Exposition, MetricType};
+use quorate_engine::internal::exposition::{Exposition, MetricType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -23,7 +23,8 @@ use crate::server::registration::has_peer_url;
 use crate::url::Url;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use quorate_engine::{Config, PeerExchange};
+use quorate_engine::Config;
+use quorate_engine::internal::PeerExchange;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
@@ -130,7 +131,7 @@ async fn wait_until_chosen_to_recover(
 fn read_log_end(dir: &Path, cluster: &ClusterConfig) -> Result<LogEnd, String> {
     let _locks = conversion::lock_data_dir(dir)?;
     let log = layout::engine_dir(dir).join(ENGINE_LOG_DIR);
-    let (end, mut voters) = quorate_engine::inspect_copied_log(&log)
+    let (end, mut voters) = quorate_engine::internal::inspect_copied_log(&log)
         .map_err(|error| format!("its log cannot be recovered: {error}"))?;
     // After an interrupted recovery, the log names only this member.
     let kept = cluster.stored_flags.kept_members.iter();
@@ -347,6 +348,6 @@ pub fn accept_copied_directory(dir: &Path) -> Result<(), String> {
     let _locks = conversion::lock_data_dir(dir)?;
     tracing::warn!("the `member` directory is a copy. Writes since that copy was taken are lost");
     let log = layout::engine_dir(dir).join(ENGINE_LOG_DIR);
-    quorate_engine::trim_live_copy(&log)
+    quorate_engine::internal::trim_live_copy(&log)
         .map_err(|error| format!("cannot prepare {}: {error}", log.display()))
 }

@@ -1,6 +1,7 @@
 //! Words the engine's startup errors for an operator who knows etcd's flags.
 
-use quorate_engine::{Error, StartError, StartErrorCause};
+use quorate_engine::Error;
+use quorate_engine::internal::{StartError, StartErrorCause};
 
 const MIXED_BACKUP_FILES_HINT: &str = "If you copied a backup over this directory, newer files \
                                        are still mixed with it. Move the directory away, and put \

@@ -12,7 +12,7 @@
 use super::directory::{self, COPY_DETECTION_FILE, FirstFlags, Mark};
 use super::layout::{self, ENGINE_LOG_DIR};
 use crate::server::member::random_id;
-use quorate_engine::{DurablePosition, DurableProgress};
+use quorate_engine::internal::{DurablePosition, DurableProgress};
 use serde::Deserialize;
 use serde_json::json;
 use std::fs::{self, File};

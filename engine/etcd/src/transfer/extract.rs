@@ -14,7 +14,8 @@ use quorate_archive::{
     ArchiveError, Catalog, ChainCheck, Manifest, Moment, RestorePlan, check_users_continue,
     first_fault_after, format_time, parse_time,
 };
-use quorate_engine::{StateMachine, replay_backup};
+use quorate_engine::StateMachine;
+use quorate_engine::internal::replay_backup;
 use std::error::Error;
 use std::io::BufWriter;
 use std::path::{Path, PathBuf, absolute};

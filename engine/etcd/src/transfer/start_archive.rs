@@ -4,7 +4,7 @@ use super::extract::{ExtractArgs, extract};
 use super::restore::read_backup;
 use crate::start::flags::Flags;
 use clap::{Args, FromArgMatches};
-use quorate_engine::BackupWriter;
+use quorate_engine::internal::BackupWriter;
 use std::error::Error;
 use std::ffi::OsString;
 use std::fs;

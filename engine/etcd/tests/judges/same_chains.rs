@@ -4,7 +4,7 @@ use super::built;
 use crate::common::output;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_engine::CertificateRules;
-use quorate_engine::tls_parts::{client_chain_verifier, server_chain_verifier};
+use quorate_engine::internal::tls_parts::{client_chain_verifier, server_chain_verifier};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use serde::Deserialize;
 use std::process::Command;

@@ -15,7 +15,7 @@ use quorate_config::format::{
 use quorate_config::{ServerConfig, meta_properties, uuid};
 use quorate_format::wall_clock::unix_secs;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_runtime::machine::file_system::FileSystem;
+use quorate_runtime::machine::file_system::{check_data_dirs, warn_of_durability_risk};
 use quorate_runtime::machine::mount;
 use quorate_runtime::start::flush_method;
 use quorate_runtime::start::server::Purpose;
@@ -160,8 +160,7 @@ fn check_file_system(config: &ServerConfig) -> Result<(), CliError> {
             path: dir.clone(),
             source,
         })?;
-        FileSystem::check_data_dirs(config, config.allows_any_file_system)?
-            .warn_of_durability_risk();
+        warn_of_durability_risk(&check_data_dirs(config, config.allows_any_file_system)?);
     }
     Ok(())
 }

@@ -21,12 +21,12 @@ use quorate_archive::progress::Meter;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::{DIVERGENCE_MARKER_FILE, FROM_QUORUM, Meta, MetaError};
 use quorate_config::{ServerConfig, uuid};
-use quorate_engine::accepts_connections;
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_observe::clock::Clock;
 use quorate_raft::{
     DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey, restore_position_from_epoch,
 };
+use quorate_runtime::start::peer_probe::accepts_connections;
 use quorate_storage::{
     DirLock, GapRule, RecoveryError, ReplacementLog, SurvivingLog, finish_swap,
     is_swap_interrupted, lock_dir, lock_log_dir,

@@ -72,26 +72,6 @@ pub struct FileSystem {
 }
 
 impl FileSystem {
-    /// Checks the file systems of the data directory and its log subdirectory, which may be
-    /// different mounts. Returns the one with a durability risk, if any.
-    ///
-    /// # Errors
-    /// Fails if a directory is not writable, or has a risk that requires `takes_any`.
-    pub fn check_data_dirs(config: &ServerConfig, takes_any: bool) -> Result<Self, DataDirError> {
-        let of_dir = || Self::detect(&config.log_dir, takes_any);
-        let log = config.topic_dir();
-        if !log.is_dir() || mount::is_same_mount(&log, &config.log_dir) {
-            return of_dir();
-        }
-        let of_log = Self::detect(&log, takes_any)?;
-        let of_dir = of_dir()?;
-        Ok(if of_log.risk.is_none() && of_dir.risk.is_some() {
-            of_dir
-        } else {
-            of_log
-        })
-    }
-
     /// Rejects an unsuitable file system before `dir` is created, by checking its nearest existing
     /// ancestor.
     pub(crate) fn check_nearest_ancestor(dir: &Path, takes_any: bool) -> Result<(), DataDirError> {
@@ -140,12 +120,32 @@ impl FileSystem {
             warning: risk.map(warn),
         }
     }
+}
 
-    /// Logs a warning if the file system has a durability risk.
-    pub fn warn_of_durability_risk(&self) {
-        if let Some(warning) = &self.warning {
-            tracing::warn!("{warning}");
-        }
+/// Checks the file systems of the data directory and its log subdirectory, which may be
+/// different mounts. Returns the one with a durability risk, if any.
+///
+/// # Errors
+/// Fails if a directory is not writable, or has a risk that requires `takes_any`.
+pub fn check_data_dirs(config: &ServerConfig, takes_any: bool) -> Result<FileSystem, DataDirError> {
+    let of_dir = || FileSystem::detect(&config.log_dir, takes_any);
+    let log = config.topic_dir();
+    if !log.is_dir() || mount::is_same_mount(&log, &config.log_dir) {
+        return of_dir();
+    }
+    let of_log = FileSystem::detect(&log, takes_any)?;
+    let of_dir = of_dir()?;
+    Ok(if of_log.risk.is_none() && of_dir.risk.is_some() {
+        of_dir
+    } else {
+        of_log
+    })
+}
+
+/// Logs a warning if the file system has a durability risk.
+pub fn warn_of_durability_risk(file_system: &FileSystem) {
+    if let Some(warning) = &file_system.warning {
+        tracing::warn!("{warning}");
     }
 }
 

@@ -3,7 +3,7 @@
 use super::error::ServerError;
 use super::ports;
 use super::security::security_error;
-use crate::machine::file_system::FileSystem;
+use crate::machine::file_system::{FileSystem, check_data_dirs};
 use quorate_config::format::{
     BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_with_offset_gap,
 };
@@ -47,7 +47,7 @@ pub fn format_if_empty(config: &ServerConfig, backup: Option<&Path>) -> Result<(
     create(dir)?;
     // If this fails, the check names copy-on-write and its remedy.
     let _ = switch_copy_on_write_off(dir);
-    FileSystem::check_data_dirs(config, takes_any)?;
+    check_data_dirs(config, takes_any)?;
     let _lock = lock_dir(dir)?;
     // Formatting reports a backup that cannot be read.
     let saved = backup.and_then(|path| BackupAccessSummary::from_backup_file(path).ok());

@@ -45,6 +45,18 @@ pub enum ServerError {
     /// The log can't be opened.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
+    /// The log is damaged in the way that a copy of a running node is.
+    #[error(
+        "cannot open the log: {damage}. If this is a file backup of a running node, and no quorum \
+         is left, use `quorate recover` or Config::recover_alone. That keeps the records before \
+         offset {recoverable_end}"
+    )]
+    LiveCopy {
+        /// The damage that an ordinary start refuses.
+        damage: RecoveryError,
+        /// The end of the records that a recovery would keep.
+        recoverable_end: Offset,
+    },
     /// The quorum-state file can't be used.
     #[error(transparent)]
     StateFile(#[from] StateFileError),
@@ -136,25 +148,13 @@ impl ServerError {
     }
 }
 
-/// Damage that a copy of a running node has. [`ServerError`] is released and cannot gain a variant,
-/// so this error travels inside [`ServerError::Os`].
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "{damage}. If this is a file backup of a running node, and no quorum is left, use `quorate \
-     recover` or Config::recover_alone. That keeps the records before offset {recoverable_end}"
-)]
-pub struct LiveCopyError {
-    pub damage: RecoveryError,
-    pub recoverable_end: Offset,
-}
-
 /// Converts the `fault` of the log in `dir`, and names the way out if a recovery would accept it.
 pub fn log_open_error(dir: &Path, fault: RecoveryError) -> ServerError {
-    let Some(recoverable_end) = live_copy_recoverable_end(dir, &fault) else {
-        return fault.into();
-    };
-    ServerError::wrap_io_error("open the log")(io::Error::other(LiveCopyError {
-        damage: fault,
-        recoverable_end,
-    }))
+    match live_copy_recoverable_end(dir, &fault) {
+        Some(recoverable_end) => ServerError::LiveCopy {
+            damage: fault,
+            recoverable_end,
+        },
+        None => fault.into(),
+    }
 }

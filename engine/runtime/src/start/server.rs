@@ -16,7 +16,7 @@ mod settings;
 pub use crate::start::error::ServerError;
 
 use crate::link::RaftLoopChannels;
-use crate::machine::file_system::FileSystem;
+use crate::machine::file_system::{FileSystem, check_data_dirs, warn_of_durability_risk};
 use crate::machine::io_engine;
 use crate::machine::limits::watch_limits;
 use crate::process::{Controls, Process};
@@ -96,7 +96,7 @@ pub fn run_with_state_machine(
     }
     let meta = check_formatted(&config)?;
     let takes_any = start_mode == Purpose::Trial || config.allows_any_file_system;
-    let file_system = FileSystem::check_data_dirs(&config, takes_any)?;
+    let file_system = check_data_dirs(&config, takes_any)?;
     let mut admin_state = Shared::default();
     let node_security = load_security(&config, &admin_state.problems)?;
     node_security.set_unconfirmed_restore(config.security.is_secured() && is_restoring(&config));
@@ -132,7 +132,7 @@ pub fn run_with_state_machine(
         flush_method = %flush_method.unwrap_or_default(),
         "starting"
     );
-    file_system.warn_of_durability_risk();
+    warn_of_durability_risk(&file_system);
     log_config_warnings(&config, state_machine_channels.is_some());
     let admin_address = admin_listener
         .first()

@@ -5,7 +5,7 @@
 //! that port. A message is framed like one of Kafka, so the first request of a running node can be
 //! read too. A listener that needs a SASL login accepts no such request.
 
-use super::config::Config;
+use crate::Config;
 use quorate_config::parse_remote;
 use quorate_security::{Channel, ConnectionSecurity, Guard, Speaker};
 use quorate_wire::ListenerKind;
@@ -18,7 +18,6 @@ use tokio::net::TcpStream;
 const MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// The security settings of a peer port. The caller limits the duration of each call.
-#[doc(hidden)]
 pub struct PeerExchange(Arc<Guard>);
 
 impl PeerExchange {
