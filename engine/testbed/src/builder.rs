@@ -1,7 +1,8 @@
 //! The builder that configures, formats and starts a test quorum. See [`Voters::of`].
 
 use crate::machine::{
-    ADMIN_OR_RELAY_PORT_OFFSET, MachineLock, PEER_PORT_OFFSET, needs_file_system_override,
+    ADMIN_OR_RELAY_PORT_OFFSET, MachineLock, PEER_PORT_OFFSET, PortBlock,
+    needs_file_system_override,
 };
 use crate::network::Network;
 use crate::program::own_quorate;
@@ -50,13 +51,13 @@ impl Voters {
     }
 
     /// Describes a quorum of fixed voters with ids from 1 and default timeouts. Its nodes run
-    /// `quorate format` and `quorate server`, which every release supports.
+    /// `quorate format` and `quorate server`, and do not wait for a share of the machine.
     #[must_use]
     pub fn of(voters: u16) -> VotersBuilder {
         VotersBuilder {
             voters,
             observers: 0,
-            startup_mode: StartupMode::AnyRelease,
+            startup_mode: StartupMode::Formatted,
             failure_detection: FailureDetection::Default,
             binary_path: None,
             directory: None,
@@ -67,6 +68,7 @@ impl Voters {
             command_hook: None,
             custom_node_commands: Vec::new(),
             acquire_machine_lock: None,
+            uses_ports_of_fixtures: false,
         }
     }
 
@@ -107,6 +109,7 @@ pub struct VotersBuilder {
     command_hook: Option<CommandHook>,
     custom_node_commands: Vec<(NodeId, CommandFactory)>,
     acquire_machine_lock: Option<fn() -> io::Result<MachineLock>>,
+    uses_ports_of_fixtures: bool,
 }
 
 impl VotersBuilder {
@@ -222,6 +225,13 @@ impl VotersBuilder {
         self
     }
 
+    /// Puts the nodes at the addresses that stored fixtures have. See [`PortBlock::of_fixtures`].
+    #[must_use]
+    pub fn ports_of_fixtures(mut self) -> Self {
+        self.uses_ports_of_fixtures = true;
+        self
+    }
+
     /// Writes the configuration files, without formatting or starting any node.
     ///
     /// # Errors
@@ -241,6 +251,9 @@ impl VotersBuilder {
                 Voters::temporary(parent, "voter-", machine)?
             }
         };
+        if self.uses_ports_of_fixtures {
+            cluster.ports = PortBlock::of_fixtures()?;
+        }
         let ids = 1..=NodeId::from(self.voters + self.observers);
         let node = |id| self.configure_node(id, cluster.directory(), cluster.base_port());
         cluster.node_setup = ServerSetup {
@@ -341,7 +354,7 @@ impl VotersBuilder {
     pub fn start(self) -> Result<Voters, Box<dyn Error>> {
         let mut voters = match self.startup_mode {
             StartupMode::Start => self.configure()?,
-            StartupMode::Formatted | StartupMode::AnyRelease => self.format()?,
+            StartupMode::Formatted => self.format()?,
         };
         voters.start_all()?;
         Ok(voters)

@@ -51,7 +51,7 @@ pub struct Cluster<K = ()> {
     has_reported_log_tails: AtomicBool,
     directory: PathBuf,
     temp_dir: Option<TempDir>,
-    ports: PortBlock,
+    pub(crate) ports: PortBlock,
     _machine_lock: Option<MachineLock>,
 }
 

@@ -12,7 +12,6 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods)] // the harness waits for real processes
 
-pub mod archives;
 mod builder;
 mod cluster;
 mod conversation;
@@ -22,6 +21,7 @@ mod minio;
 mod model_disk;
 mod network;
 mod program;
+pub mod releases;
 mod settings;
 mod timeouts;
 mod voters;
@@ -41,7 +41,5 @@ pub use model_disk::{DiskIoCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};
 pub use program::own_quorate;
 pub use timeouts::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
-// Release 0.5.0 has this name.
-pub use voters::ServerSetup as Servers;
 pub use voters::{ServerSetup, TOPIC, Voters};
 pub use wait::{WAIT_TIMEOUT, poll_until, wait_for};

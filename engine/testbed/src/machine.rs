@@ -135,6 +135,20 @@ impl PortBlock {
             .ok_or("no free ports between 20000 and 32000")??)
     }
 
+    /// Waits for the block that the nodes of all stored fixtures use, because their logs have their
+    /// addresses. [`Self::acquire`] never chooses this block.
+    ///
+    /// # Errors
+    /// Returns an error if the lock file cannot be opened.
+    pub fn of_fixtures() -> io::Result<Self> {
+        let file = lock_file("ports-of-fixtures")?;
+        file.lock()?;
+        Ok(Self {
+            base: FIRST_PORT + PORT_BLOCK_COUNT * PORTS_PER_BLOCK,
+            _lock_file: file,
+        })
+    }
+
     /// Reserves block `number`, or returns `None` if it is in use.
     fn try_acquire(number: u16) -> io::Result<Option<Self>> {
         let file = lock_file(&format!("ports-{number}"))?;
@@ -175,8 +189,7 @@ pub fn free_base_port(voters: u16) -> Result<u16, Box<dyn Error>> {
     PortBlock::acquire().map(|ports| ports.base())
 }
 
-/// Returns whether a node in `dir` may need `log.dirs.any.file.system`. The key is set only when
-/// needed, because older releases reject it.
+/// Returns whether a node in `dir` may need `log.dirs.any.file.system`.
 #[must_use]
 pub fn needs_file_system_override(dir: &Path) -> bool {
     !matches!(

@@ -27,7 +27,7 @@ impl FailureDetection {
     pub fn settings(self) -> &'static [(&'static str, &'static str)] {
         const FETCH_TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
         const IGNORE_SLOW_DISK: (&str, &str) = ("quorum.leader.slow.disk.ms", "0");
-        // Older releases refuse `quorum.leader.prefer.fastest`, but no test outlasts this term.
+        // No test outlasts this term, so a leader never hands over to a faster voter.
         const LONG_TERM: (&str, &str) = ("quorum.leader.term.min.ms", "3600000");
         match self {
             Self::Off => &[(FETCH_TIMEOUT, "600000"), IGNORE_SLOW_DISK, LONG_TERM],

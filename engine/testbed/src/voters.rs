@@ -47,8 +47,6 @@ pub(crate) enum StartupMode {
     Start,
     /// `quorate format` and `quorate server`, with a fixed voter set.
     Formatted,
-    /// Like `Formatted`, but the binary may be an older release that stores no history id.
-    AnyRelease,
 }
 
 /// The configuration of the `quorate` processes in a [`Cluster`].
@@ -255,11 +253,6 @@ impl Voters {
         stored.expect("a node has stored the cluster id")
     }
 
-    /// Calls [`Self::set_node_binary`], under the name that release 0.5.0 has.
-    pub fn set_program(&mut self, id: NodeId, program: &Path) {
-        self.set_node_binary(id, program);
-    }
-
     /// Sets the binary that a node runs from its next start, for example to test another release.
     pub fn set_node_binary(&mut self, id: NodeId, program: &Path) {
         let program = program.to_owned();
@@ -278,8 +271,7 @@ impl Voters {
     pub fn start_all(&mut self) -> Result<(), Box<dyn Error>> {
         let ids: Vec<_> = self.ids().collect();
         let is_new = |node: &Node| node.custom_command.is_none() && !self.was_started(node.id);
-        let bootstraps = self.node_setup.startup_mode != StartupMode::AnyRelease
-            && self.node_setup.nodes.iter().all(is_new);
+        let bootstraps = self.node_setup.nodes.iter().all(is_new);
         // The lowest id may request votes immediately, so it starts last.
         for id in ids.iter().rev() {
             self.start(*id)?;

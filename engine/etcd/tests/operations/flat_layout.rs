@@ -4,7 +4,7 @@
 use crate::common::members::Members;
 use crate::common::{PROGRAM, assert_has, output};
 use crate::judges::built;
-use crate::operations::upgrade::release;
+use crate::operations::upgrade::last_release;
 use quorate_testbed::FailureDetection;
 use std::fs;
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ fn restart(members: &mut Members) {
 
 /// Lets release 0.4.0 create a cluster, and restarts it with this build.
 fn create(members: &mut Members) {
-    members.program = release("8a29883e");
+    members.program = last_release();
     members.start_all();
     (0..members.count).for_each(|member| members.wait_for_log(member, "ready to serve"));
     PROGRAM.clone_into(&mut members.program);
@@ -136,7 +136,7 @@ fn members_that_join_an_older_cluster_keep_its_layout_and_can_downgrade() {
         members.start(0);
         members.wait_for_health(0);
         members.wait_for_log(0, "`member` is not a backup");
-        members.program = release("8a29883e");
+        members.program = last_release();
         members.start(0);
         members
             .session(0)
@@ -183,7 +183,7 @@ fn etcd_and_release_0_4_0_refuse_a_new_layout_directory_without_modifying_it() {
     let before = members.shell(list);
     for (program, cause) in [
         (built("server"), "is a directory"),
-        (release("8a29883e"), "stays untouched"),
+        (last_release(), "stays untouched"),
     ] {
         members.program = program;
         let refusal = output(&mut members.command(&members.program, &members.words(0)));

@@ -1,5 +1,5 @@
-//! Tests of compatibility with older releases, which `build-releases` builds from the Git history.
-//! `.ci/release upgrades` runs them.
+//! Tests upgrades, downgrades and mixed clusters with the last release. `.ci/release upgrades` runs
+//! them.
 
 use crate::common::members::Members;
 use crate::common::random::Random;
@@ -7,34 +7,22 @@ use crate::common::script::Session;
 use crate::common::{PROGRAM, assert_has, output};
 use quorate_etcd::api::messages::{Done, Empty, HashResponse, SnapshotResponse};
 use quorate_etcd::state::store::Command as Change;
-use quorate_testbed::archives::LAST_RELEASE;
-use quorate_testbed::{FailureDetection, MachineLock};
+use quorate_testbed::FailureDetection;
+use quorate_testbed::releases::last_release_binary;
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-fn older_release() -> String {
-    release("a60afe8")
+/// Returns the path of the last release's `quorate-etcd`, and builds the release if necessary.
+pub fn last_release() -> String {
+    let binary = last_release_binary(env!("CARGO_TARGET_TMPDIR"), "-etcd");
+    binary.display().to_string()
 }
 
-pub fn release(commit: &str) -> String {
-    // The build must not run during a test that needs the whole machine.
-    let _machine = MachineLock::acquire().unwrap();
-    let script = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../node/tests/quorum/build-releases"
-    );
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
-    output(Command::new(script).arg(&dir).arg(commit)).unwrap();
-    dir.join(format!("{commit}-etcd")).display().to_string()
-}
-
-/// Starts three members on the older release, and then upgrades all except member 0.
+/// Starts three members on the last release, and then upgrades all except member 0.
 fn mixed_version_cluster(flags: &str) -> Members {
     let mut members = Members::new(3, flags).detection(FailureDetection::Default);
-    members.program = older_release();
+    members.program = last_release();
     let mut members = members.started();
     PROGRAM.clone_into(&mut members.program);
     for member in 1..3 {
@@ -80,10 +68,10 @@ fn switch(
 }
 
 #[test]
-fn cluster_upgrades_under_load_adopts_its_cluster_token_and_downgrades() {
+fn cluster_with_a_token_is_upgraded_under_load_and_downgrades() {
     let flags = "--initial-cluster-token=ours \
                  --quorate metadata.log.max.record.bytes.between.snapshots=65536";
-    let old = older_release();
+    let old = last_release();
     let mut members = Members::new(3, flags).detection(FailureDetection::Default);
     members.program.clone_from(&old);
     let mut members = members.started();
@@ -100,12 +88,6 @@ fn cluster_upgrades_under_load_adopts_its_cluster_token_and_downgrades() {
             round,
             Members::session,
         ));
-        if round == 2 {
-            let name = members.path("m0.etcd/__cluster_metadata-0/quorate-name");
-            members.wait_for("the stored token", || {
-                Path::new(&name).exists().then_some(())
-            });
-        }
     }
     assert!(keys.len() >= 100, "{}", keys.len());
     for member in 0..3 {
@@ -119,28 +101,8 @@ fn cluster_upgrades_under_load_adopts_its_cluster_token_and_downgrades() {
 }
 
 #[test]
-fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_downgrades() {
-    secured_upgrade_and_downgrade("8a29883e");
-}
-
-#[test]
-fn a_secured_cluster_of_0_5_0_is_upgraded_under_load_and_downgrades() {
-    secured_upgrade_and_downgrade("e9249222");
-}
-
-#[test]
-fn a_secured_cluster_of_0_6_0_is_upgraded_under_load_and_downgrades() {
-    secured_upgrade_and_downgrade("3b89bb2f");
-}
-
-#[test]
-fn a_secured_cluster_of_the_last_release_is_upgraded_under_load_and_downgrades() {
-    secured_upgrade_and_downgrade(LAST_RELEASE);
-}
-
-/// Upgrades secured members of the release `commit` under load, and then downgrades them.
-fn secured_upgrade_and_downgrade(commit: &str) {
-    let old = release(commit);
+fn secured_cluster_is_upgraded_under_load_and_downgrades() {
+    let old = last_release();
     let flags = "--bcrypt-cost=4 --quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let mut members = Members::new(3, flags)
         .detection(FailureDetection::Default)
@@ -241,7 +203,7 @@ fn old_and_new_release_produce_identical_snapshots_and_quota_usage() {
 }
 
 #[test]
-fn leases_are_renewed_through_a_leader_of_the_older_release() {
+fn leases_are_renewed_through_a_leader_of_the_last_release() {
     let members = mixed_version_cluster("");
     let id = &members.session(0).call("status {}").unwrap()["header"]["member_id"];
     members.wait_for("the older leader", || {
@@ -255,53 +217,9 @@ fn leases_are_renewed_through_a_leader_of_the_older_release() {
 }
 
 #[test]
-fn new_rpcs_require_a_state_version_upgrade_that_stops_old_release_observers() {
-    let mut members = mixed_version_cluster("--bcrypt-cost=4");
-    let upgrade = format!("upgrade --endpoint {}", members.url(1));
-    let session = members.session(1);
-    let add = format!(
-        "MemberAdd {{peerURLs: ['{}'], isLearner: true}}",
-        members.url(104)
-    );
-    for call in [
-        "UserAdd {Name: root}",
-        "AuthEnable {}",
-        &add,
-        "alarm {action: ACTIVATE, alarm: CORRUPT}",
-    ] {
-        assert_has(
-            &session.call(call).unwrap_err().text,
-            "`quorate-etcd upgrade --endpoint URL`",
-        );
-    }
-    // The error message depends on which release the leader runs.
-    members.run(&upgrade).unwrap_err();
-    assert!(!Path::new(&members.path("m1.etcd/member")).exists());
-    members.start(0);
-    members.session(0).run("puts a");
-    (members.count, members.program) = (4, older_release());
-    members.flags += " --initial-cluster-state=existing";
-    members.start(3);
-    members.session(3).run("get {key: a} => {kvs: [a]}");
-    members.wait_for("the upgrade", || members.run(&upgrade).ok());
-    assert!(!members.end_of(3));
-    members.session(1).run(&format!(
-        "{add}
-         UserAdd {{Name: root, password: p}}
-         UserGrantRole {{user: root, role: root}}
-         AuthEnable {{}}"
-    ));
-    members.start(3);
-    assert!(!members.end_of(3));
-    members.wait_for("the sign for installers", || {
-        fs::metadata(members.path("m1.etcd/member/wal")).ok()
-    });
-}
-
-#[test]
-fn a_new_member_joins_a_leader_of_the_older_release() {
+fn new_member_joins_a_leader_of_the_last_release() {
     let mut members = Members::new(1, "");
-    members.program = older_release();
+    members.program = last_release();
     let mut members = members.started();
     members.session(0).run("puts a");
     (members.count, members.program) = (2, PROGRAM.to_owned());
@@ -320,14 +238,14 @@ fn restored_member_keeps_its_revision_after_a_downgrade() {
         .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {});
     let bytes = Vec::from_iter(parts.unwrap().into_iter().flat_map(|part| part.blob));
     fs::write(new.path("backup"), bytes).unwrap();
-    output(&mut new.command(&older_release(), "restore backup --data-dir other")).unwrap();
+    output(&mut new.command(&last_release(), "restore backup --data-dir other")).unwrap();
     new.run("restore backup --data-dir m0.etcd").unwrap();
     new.start(0);
     let written = new.session(0).call("put {key: c, value: d}").unwrap();
     let revision = written["header"]["revision"].as_str().unwrap();
     new.wait_for_log(0, "made a snapshot of the log");
     new.stop(0);
-    new.program = older_release();
+    new.program = last_release();
     new.start(0);
     new.session(0).run(&format!(
         "get {{key: a, end: z}} => {{count: 2, rev: {revision}}}"

@@ -1,17 +1,15 @@
 //! Uses Porcupine to check that put, get, list, delete, compare-and-set and locks are linearizable
 //! on real nodes. Half of the clients list through followers and observers.
 
-use crate::common::keys::with_conditions;
 use crate::common::{
     QUORATE, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, run, s, voter, wait_for,
 };
 use crate::interop::toolchain::Toolchain;
+use crate::quorum::last_release::{last_release_program, last_release_voters, switch};
 use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
-use crate::quorum::older_releases::{FIFTH, SIXTH, release, switch, voters_running};
 use quorate_client::{
     Client, ClientBuilder, ClientOptions, Condition, Entry, KeyError, Lock, Write,
 };
-use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{Network, Process, Voters};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write as _};
@@ -35,15 +33,15 @@ fn lists_through_replicas(client_number: u64) -> bool {
     client_number % 2 == 1
 }
 
-/// A user of the lock, with the client of this release or of an older one.
+/// A user of the lock, with the client of this build or of the last release.
 enum Contender {
     New(Client, Box<Option<Lock>>),
     Old(Process),
 }
 
 impl Contender {
-    fn old(voters: &Voters, commit: &str) -> TestResult<Self> {
-        let mut command = Command::new(format!("{}-lock", release(commit).display()));
+    fn old(voters: &Voters) -> TestResult<Self> {
+        let mut command = Command::new(last_release_program("-lock"));
         command
             .arg(voters.bootstrap())
             .stdin(Stdio::piped())
@@ -73,10 +71,9 @@ struct History {
 }
 
 impl History {
-    /// Starts the clients. Two contenders for the lock use the client of the commit `old_release`.
+    /// Starts the clients. Two contenders for the lock use the client of the last release.
     async fn begin(
         voters: &Voters,
-        old_release: &str,
         sends_conditions: bool,
     ) -> TestResult<(Arc<Self>, JoinSet<()>)> {
         let history = Arc::new(Self {
@@ -87,7 +84,7 @@ impl History {
         });
         let mut clients = JoinSet::new();
         for _ in 0..2 {
-            clients.spawn(Arc::clone(&history).contend(Contender::old(voters, old_release)?));
+            clients.spawn(Arc::clone(&history).contend(Contender::old(voters)?));
         }
         for number in 0..CLIENTS {
             let answer_timeout = Duration::from_millis(if number < READERS { 5000 } else { 500 });
@@ -276,7 +273,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
     let mut voters = voters.start()?;
     let policy = "quorum policy --set cleanup.policy=compact --set delete.retention.ms=0";
     run_client(&voters, &Vec::from_iter(policy.split(' ')));
-    let (history, clients) = History::begin(&voters, FIFTH, true).await?;
+    let (history, clients) = History::begin(&voters, true).await?;
     let rounds = std::env::var("ROUNDS").map_or(Ok(2), |rounds| rounds.parse())?;
     for step in 0..5 * rounds {
         history.wait_for_writes();
@@ -330,31 +327,16 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_is_not_linearizable_if_conditions_are_ignored() -> TestResult {
     let voter = voter().start()?;
-    let (history, clients) = History::begin(&voter, FIFTH, false).await?;
+    let (history, clients) = History::begin(&voter, false).await?;
     history.wait_for_writes();
     assert_eq!(history.verdict(clients).await, "Illegal");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn history_is_linearizable_on_nodes_of_0_5_0_and_through_their_upgrade() -> TestResult {
-    check_history_through_upgrade(FIFTH).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn history_is_linearizable_on_nodes_of_0_6_0_and_through_their_upgrade() -> TestResult {
-    check_history_through_upgrade(SIXTH).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn history_is_linearizable_through_an_upgrade_from_the_last_release() -> TestResult {
-    check_history_through_upgrade(LAST_RELEASE).await
-}
-
-/// Checks a history that begins on nodes of the release `commit` and spans their upgrade.
-async fn check_history_through_upgrade(commit: &str) -> TestResult {
-    let mut voters = with_conditions(voters_running(release(commit)).start()?);
-    let (history, clients) = History::begin(&voters, commit, true).await?;
+    let mut voters = last_release_voters(3).start()?;
+    let (history, clients) = History::begin(&voters, true).await?;
     history.wait_for_mixed_handovers();
     for id in 1..=3 {
         switch(&mut voters, id, QUORATE.as_ref())?;

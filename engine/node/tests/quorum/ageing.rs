@@ -8,8 +8,8 @@ use super::make_leader;
 use crate::common::keys::client_of;
 use crate::common::received::{ReceivedBytes, relayed_client};
 use crate::common::{
-    QUORATE, RawClient, TestResult, WAIT_TIMEOUT, commit_offset, numbered_batch, pause, scrape,
-    voters, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, commit_offset, numbered_batch, pause, scrape, voters,
+    wait_for,
 };
 use fastrand::Rng;
 use quorate_client::{Client, Write};
@@ -35,7 +35,7 @@ const QUIET_PERIOD: Duration = Duration::from_millis(500);
 
 /// The largest value of each cost among the voters.
 #[derive(Debug)]
-pub struct Costs {
+struct Costs {
     heap_bytes: u64,
     descriptors: u64,
     bytes_read_at_start: u64,
@@ -44,7 +44,7 @@ pub struct Costs {
 
 impl Costs {
     /// Returns the names of the costs that exceed those of a `young` quorum by a wide margin.
-    pub fn grown_since(&self, young: &Self) -> Vec<&'static str> {
+    fn grown_since(&self, young: &Self) -> Vec<&'static str> {
         let costs = [
             ("heap", self.heap_bytes, young.heap_bytes + (12 << 20)),
             ("descriptors", self.descriptors, young.descriptors + 16),
@@ -89,8 +89,8 @@ struct AgeingQuorum {
 }
 
 impl AgeingQuorum {
-    fn start(program: &Path, seed: u64) -> TestResult<Self> {
-        let mut voters = voters(3).program(program).setting(SETTINGS).configure()?;
+    fn start(seed: u64) -> TestResult<Self> {
+        let mut voters = voters(3).setting(SETTINGS).configure()?;
         let received = ReceivedBytes::of_voters(&mut voters)?;
         voters.start_all()?;
         Ok(Self {
@@ -203,19 +203,14 @@ impl AgeingQuorum {
     }
 }
 
-/// Returns the costs of three voters of `program` after `rounds`, and after ten times as many.
-pub async fn costs_when_young_and_old(program: &Path, rounds: usize) -> TestResult<[Costs; 2]> {
-    let mut quorum = AgeingQuorum::start(program, rounds as u64)?;
+/// Compares the costs of three voters after `rounds` with those after ten times as many.
+async fn assert_costs_stay_flat(rounds: usize) -> TestResult {
+    let mut quorum = AgeingQuorum::start(rounds as u64)?;
     quorum.age_until(rounds).await?;
     let young = quorum.measure().await?;
     quorum.age_until(10 * rounds).await?;
-    let costs = [young, quorum.measure().await?];
-    eprintln!("{costs:#?}");
-    Ok(costs)
-}
-
-async fn assert_costs_stay_flat(rounds: usize) -> TestResult {
-    let [young, old] = costs_when_young_and_old(Path::new(QUORATE), rounds).await?;
+    let old = quorum.measure().await?;
+    eprintln!("{young:#?} {old:#?}");
     assert_eq!(old.grown_since(&young), [""; 0]);
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Tests when a followed prefix or a list continues, and when it must start again.
 
 use super::archives::copy_tree;
+use super::last_release::last_release;
 use super::make_leader;
-use super::older_releases::release;
 use super::restoring::SMALL;
 use crate::common::keys::{client_of, set_policy};
 use crate::common::reads::{Reads, SeenFetch};
@@ -11,7 +11,6 @@ use crate::common::{
 };
 use quorate_client::{Bytes, Client, Entry, FollowedKeys, Offset, OffsetSpec, Write};
 use quorate_testbed::Voters;
-use quorate_testbed::archives::LAST_RELEASE;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -210,10 +209,10 @@ async fn list_continues_at_another_node_if_its_node_dies() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn list_starts_again_if_a_leader_of_0_7_0_dies() -> TestResult {
-    let voters = fault_voters(3).program(release(LAST_RELEASE));
+async fn list_continues_if_a_node_of_the_last_release_dies() -> TestResult {
+    let voters = fault_voters(3).program(last_release());
     let (voters, reads) = Reads::start(voters.setting(SMALL))?;
-    assert!(interrupt_list(voters, &reads, true).await? > 1);
+    assert_eq!(interrupt_list(voters, &reads, true).await?, 1);
     Ok(())
 }
 

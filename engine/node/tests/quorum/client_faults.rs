@@ -8,8 +8,8 @@
 mod appender;
 mod service;
 
+use super::last_release::{last_release, switch};
 use super::make_leader;
-use super::older_releases::{FIFTH, SEVENTH, release, switch, upgrade_all};
 use super::restoring::{SMALL, log_start};
 use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
@@ -360,15 +360,15 @@ async fn appender_results_match_the_log_during_faults_and_compaction() -> TestRe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn appender_results_match_the_log_when_a_leader_of_0_5_0_takes_over() -> TestResult {
-    let old = release(FIFTH);
-    let (mut voters, network) = relayed(fault_voters(3).program(release(SEVENTH)).configure()?)?;
-    upgrade_all(&mut voters)?;
+async fn appender_results_match_the_log_when_a_leader_of_the_last_release_takes_over() -> TestResult
+{
+    let old = last_release();
+    let (voters, network) = relayed(fault_voters(3).configure()?)?;
     let mut scenario = Scenario::start_on(voters, network).await?;
     scenario.progress.wait_for_writes();
     let leader = scenario.voters.leader()?.leader_id;
     let downgraded = scenario.voters.others(leader)[0];
-    // The client fills its wide window, because it does not hear of the downgrade.
+    // The client fills its wide window, and retries those batches at the downgraded node.
     lose_responses(&scenario.network, leader);
     switch(&mut scenario.voters, downgraded, &old)?;
     make_leader(&scenario.voters, downgraded);

@@ -1,8 +1,7 @@
 //! Tests the lock of the Rust client. `interop/linearizable.rs` checks it under faults.
 
-use crate::common::keys::{client_of, failure_of, offset_of, with_conditions};
+use crate::common::keys::{client_of, failure_of, offset_of};
 use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, s, voter};
-use crate::quorum::older_releases::{FIFTH, release, voters_running};
 use futures_util::FutureExt;
 use quorate_client::{Client, Write};
 use std::time::Duration;
@@ -163,22 +162,19 @@ async fn new_client_takes_an_expired_lock_at_once_and_removes_dead_waiters() -> 
 }
 
 #[tokio::test]
-async fn lock_call_cancelled_every_millisecond_still_acquires_the_lock_also_on_0_5_0() -> TestResult
-{
-    for builder in [voter(), voters_running(release(FIFTH))] {
-        let voters = with_conditions(builder.start()?);
-        let client = client_of(&voters).await?;
-        leave_dead_owner_and_waiters(&client).await?;
-        let deadline = Deadline::after(WAIT_TIMEOUT);
-        let lock = loop {
-            deadline.check("the lock is acquired");
-            let call = client.lock("job", "restless", s(600));
-            if let Ok(lock) = timeout(Duration::from_millis(1), call).await {
-                break lock?;
-            }
-        };
-        assert_eq!(offset_of(&client, "job/lock").await?, Some(lock.token()));
-    }
+async fn lock_call_cancelled_every_millisecond_still_acquires_the_lock() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    leave_dead_owner_and_waiters(&client).await?;
+    let deadline = Deadline::after(WAIT_TIMEOUT);
+    let lock = loop {
+        deadline.check("the lock is acquired");
+        let call = client.lock("job", "restless", s(600));
+        if let Ok(lock) = timeout(Duration::from_millis(1), call).await {
+            break lock?;
+        }
+    };
+    assert_eq!(offset_of(&client, "job/lock").await?, Some(lock.token()));
     Ok(())
 }
 

@@ -2,12 +2,11 @@
 
 use crate::common::keys::{
     client_of, client_with, gzipped, lose_responses, records_until, relayed, set_policy,
-    with_conditions,
 };
 use crate::common::{
-    RawClient, TestResult, WAIT_TIMEOUT, fault_voters, read_all, run, s, voter, voters, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, fault_voters, read_all, run, s, voter, wait_for,
 };
-use crate::quorum::older_releases::{FOURTH, release, voters_running};
+use crate::quorum::last_release::last_release_voters;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{FutureExt, StreamExt};
 use quorate_client::{
@@ -16,7 +15,6 @@ use quorate_client::{
 };
 use quorate_format::{BatchHeader, batches};
 use quorate_testbed::{Voters, Way};
-use std::process::Command;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -445,46 +443,18 @@ async fn odd_arguments_give_errors_instead_of_panics() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn client_works_with_a_quorum_of_0_4_0_without_merging_batches() -> TestResult {
-    let old = voters_running(release(FOURTH));
-    let mut voters = with_conditions(old.start()?);
-    let mut client = client_of(&voters).await?;
+async fn client_survives_a_failover_between_nodes_of_the_last_release() -> TestResult {
+    let mut voters = last_release_voters(3).start()?;
+    let client = client_of(&voters).await?;
     let lock = client.lock("lock", "owner", s(600)).await?;
     let mut watch = client.watch("key", None).await?;
     voters.kill(voters.leader()?.leader_id)?;
-    let offsets = append_numbers(&client, 50).await?;
-    let headers = headers_from(&mut client, offsets[0]).await?;
-    assert!(headers.iter().all(|header| header.count == 1));
+    append_numbers(&client, 50).await?;
     let offset = client
         .write(&[Write::put("key", "").only_if(lock.fence())])
         .await?;
     assert_eq!(watch.next().await?[0].offset, offset);
     assert_eq!(records_until(&client, offset).await?.len(), 2 + 50);
-    Ok(())
-}
-
-#[test]
-fn cli_of_0_4_0_writes_and_reads_merged_batches() -> TestResult {
-    let voters = voters(3).start()?;
-    let old = |arguments: &[&str], input: &str| {
-        let mut command = Command::new(release(FOURTH));
-        command
-            .args(arguments)
-            .args(["--bootstrap-server", &voters.bootstrap()]);
-        run(command, input, WAIT_TIMEOUT).expect_success()
-    };
-    let lines: String = (0..500).map(|number| format!("{number}\n")).collect();
-    run(
-        voters.client(&["append", "--key", "last"]),
-        &lines,
-        WAIT_TIMEOUT,
-    )
-    .expect_success();
-    assert_eq!(old(&["get", "last"], "").trim(), "499");
-    old(&["append"], &lines);
-    old(&["put", "other", "1", "--if-absent"], "");
-    assert_eq!(old(&["list"], "").lines().count(), 2);
-    assert_eq!(old(&["tail"], "").lines().count(), 1001);
     Ok(())
 }
 

@@ -1,16 +1,15 @@
 //! Tests the Rust client and the commands when they read from followers and observers.
 
+use super::last_release::{last_release, switch};
 use super::make_leader;
-use super::older_releases::{release, switch, upgrade_all};
 use crate::common::keys::{client_of, restore, set_policy, with_conditions};
 use crate::common::reads::Reads;
 use crate::common::{
-    AuthMethod, Deadline, QUORATE, Secured, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter,
-    run, scrape, scratch_dir, voters, wait_for,
+    AuthMethod, Deadline, Secured, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter, run,
+    scrape, scratch_dir, voters, wait_for,
 };
 use quorate_client::internal::{BatchSource, BatchStream};
 use quorate_client::{Client, ClientBuilder, KeyError, NodeId, Offset, SharedKeys, Start};
-use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{Network, Voters, VotersBuilder};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -206,11 +205,10 @@ async fn readers_notice_a_restore_and_avoid_an_observer_of_the_old_log() -> Test
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readers_avoid_replicas_of_0_7_0_and_use_the_leader_if_there_are_no_others() -> TestResult {
-    let old = release(LAST_RELEASE);
-    let (mut nodes, reads) = Reads::start(voters(3).program(&old))?;
-    upgrade_all(&mut nodes)?;
+async fn replicas_of_the_last_release_serve_readers() -> TestResult {
+    let (mut nodes, reads) = Reads::start(voters(3))?;
     make_leader(&nodes, 1);
+    (2..=3).try_for_each(|id| switch(&mut nodes, id, &last_release()))?;
     let writer = client_of(&nodes).await?;
     let builder = Reads::client(&nodes).read_from_replicas(None);
     let client = builder.connect().await?;
@@ -219,11 +217,7 @@ async fn readers_avoid_replicas_of_0_7_0_and_use_the_leader_if_there_are_no_othe
         copies.push(client.follow("key").share().await?);
     }
     reads.take();
-    for (id, program, serving) in [(2, &*old, 3), (3, &old, 1), (2, QUORATE.as_ref(), 2)] {
-        switch(&mut nodes, id, program)?;
-        write_until_served_by(&writer, &copies, &reads, |nodes| nodes == [serving]).await?;
-    }
-    Ok(())
+    write_until_served_by(&writer, &copies, &reads, |nodes| nodes == [2, 3]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Tests the calls that a service needs around its keys: pages, sharing, registration and shutdown.
 
 use super::client_locks::wait_for_waiters;
-use super::older_releases::{FIFTH, SIXTH, release, voters_running};
+use super::last_release::last_release_voters;
 use super::restoring::SMALL;
 use crate::common::keys::{client_of, set_policy, with_conditions};
 use crate::common::{
@@ -11,7 +11,6 @@ use quorate_client::{
     Bytes, Client, ClientBuilder, KeyError, ListOptions, LiveMembers, Offset, OffsetSpec, Write,
 };
 use quorate_testbed::Voters;
-use quorate_testbed::archives::LAST_RELEASE;
 use std::io::Write as _;
 use std::time::Duration;
 use tokio::runtime::Builder;
@@ -150,15 +149,10 @@ async fn pages_cover_a_prefix_once_and_a_deleted_prefix_leaves_its_neighbours() 
 }
 
 #[tokio::test]
-async fn pages_and_compacted_reads_are_right_on_0_5_0_and_later_releases() -> TestResult {
-    for commit in [FIFTH, SIXTH, LAST_RELEASE] {
-        let start = || voters_running(release(commit)).setting(SMALL).start();
-        check_pages(&with_conditions(start()?)).await?;
-        let voters = with_conditions(start()?);
-        run_client(&voters, &["quorum", "upgrade"]);
-        check_readers_behind_a_compaction(&voters).await?;
-    }
-    Ok(())
+async fn pages_and_compacted_reads_are_right_on_the_last_release() -> TestResult {
+    let start = || last_release_voters(3).setting(SMALL).start();
+    check_pages(&start()?).await?;
+    check_readers_behind_a_compaction(&start()?).await
 }
 
 #[tokio::test]

@@ -2,16 +2,14 @@
 //! offsets the log keeps for each producer.
 
 use super::make_leader;
-use super::older_releases::{FIFTH, SEVENTH, release, switch, upgrade_all};
 use super::restoring::{SMALL, log_start};
 use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
 };
-use crate::common::{QUORATE, RawClient, TestResult, s, voter, voters, wait_for};
+use crate::common::{RawClient, TestResult, s, voter, voters, wait_for};
 use futures_util::future::join_all;
 use quorate_client::{BatchBuilder, Bytes, Client, ClientOptions, KeyError, NewRecord, Offset};
 use quorate_testbed::{Network, Voters};
-use std::path::Path;
 use tokio::task::JoinHandle;
 
 const BATCHES: usize = 200;
@@ -38,19 +36,18 @@ async fn patient_client(voters: &Voters) -> TestResult<Client> {
 }
 
 /// Starts [`BATCHES`] appends that cannot be merged, and loses their responses. Returns when
-/// `in_flight` of them are committed.
+/// all of them are committed.
 async fn append_unheard(
     client: &Client,
     voters: &Voters,
     network: &Network,
-    in_flight: usize,
 ) -> TestResult<JoinHandle<Results>> {
     let batches = (0..BATCHES).map(|number| gzipped(&keyed_batch(&number.to_string(), b"")));
     let batches: Vec<Bytes> = batches.collect::<TestResult<_>>()?;
     voters
         .ids()
         .try_for_each(|id| voters.wait_until_caught_up(id))?;
-    let end = client.put("before", "").await? + 1 + in_flight as i64;
+    let end = client.put("before", "").await? + 1 + BATCHES as i64;
     lose_responses(network, voters.leader()?.leader_id);
     let client = client.clone();
     let appends = tokio::spawn(async move {
@@ -99,7 +96,7 @@ fn compact_current_segments(voter: &Voters) -> TestResult {
 async fn new_leader_reports_the_offset_of_every_batch_in_flight() -> TestResult {
     let (voters, network) = relayed(voters(3).configure()?)?;
     let client = patient_client(&voters).await?;
-    let appends = append_unheard(&client, &voters, &network, BATCHES).await?;
+    let appends = append_unheard(&client, &voters, &network).await?;
     let old = voters.leader()?.leader_id;
     make_leader(&voters, voters.others(old)[0]);
     network.break_connections(old);
@@ -112,7 +109,7 @@ async fn new_leader_reports_the_offset_of_every_batch_in_flight() -> TestResult 
 async fn restarted_leader_finds_the_offsets_of_retried_batches_on_disk() -> TestResult {
     let (mut voter, network) = relayed(voter().configure()?)?;
     let client = patient_client(&voter).await?;
-    let appends = append_unheard(&client, &voter, &network, BATCHES).await?;
+    let appends = append_unheard(&client, &voter, &network).await?;
     voter.kill(1)?;
     network.break_connections(1);
     network.heal();
@@ -127,7 +124,7 @@ async fn offsets_of_retried_batches_survive_compaction_until_the_leader_restarts
         let (mut voter, network) = relayed(voter().setting(SMALL).configure()?)?;
         set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
         let client = patient_client(&voter).await?;
-        let appends = append_unheard(&client, &voter, &network, BATCHES).await?;
+        let appends = append_unheard(&client, &voter, &network).await?;
         compact_current_segments(&voter)?;
         if restarts {
             voter.stop(1)?;
@@ -137,44 +134,5 @@ async fn offsets_of_retried_batches_survive_compaction_until_the_leader_restarts
         network.heal();
         assert_eq!(check_log(&client, appends.await?).await?, unknown);
     }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn leader_of_0_5_0_stores_no_duplicates_when_many_batches_are_in_flight() -> TestResult {
-    let old = release(FIFTH);
-    let (mut voter, network) = relayed(voter().program(release(SEVENTH)).configure()?)?;
-    upgrade_all(&mut voter)?;
-    let client = patient_client(&voter).await?;
-    let appends = append_unheard(&client, &voter, &network, BATCHES).await?;
-    switch(&mut voter, 1, &old)?;
-    network.break_connections(1);
-    network.heal();
-    assert_eq!(check_log(&client, appends.await?).await?, BATCHES - 5);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn in_flight_window_stays_narrow_while_a_voter_runs_0_5_0() -> TestResult {
-    let old = release(FIFTH);
-    let (mut voters, network) = relayed(voters(3).program(release(SEVENTH)).configure()?)?;
-    upgrade_all(&mut voters)?;
-    let client = patient_client(&voters).await?;
-    client.put("wide", "").await?;
-    let leader = voters.leader()?.leader_id;
-    let downgraded = voters.others(leader)[0];
-    switch(&mut voters, downgraded, &old)?;
-    // The leader learns a voter's release from its next Fetch.
-    client.put("fetched", "").await?;
-    let appends = append_unheard(&client, &voters, &network, 5).await?;
-    make_leader(&voters, downgraded);
-    network.break_connections(leader);
-    network.heal();
-    assert_eq!(check_log(&client, appends.await?).await?, 0);
-
-    make_leader(&voters, leader);
-    switch(&mut voters, downgraded, Path::new(QUORATE))?;
-    client.put("fetched", "").await?;
-    append_unheard(&client, &voters, &network, BATCHES).await?;
     Ok(())
 }

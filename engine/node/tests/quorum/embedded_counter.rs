@@ -1,12 +1,12 @@
-//! An embedded node that keeps incrementing a counter. `build-releases` also builds this file as a
-//! program on release 0.4.0, so it may use only the API of that release.
+//! An embedded node that keeps incrementing a counter. `build-last-release` also builds this file
+//! as a program on the last release, so it may use only the API of that release.
 
 use quorate_engine::{Committed, Config, Node, Save, Snapshot, StateMachine};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-struct Counter(u64);
+pub struct Counter(pub u64);
 
 impl StateMachine for Counter {
     const NAME: &'static str = "counter";
@@ -30,11 +30,10 @@ impl StateMachine for Counter {
     }
 }
 
-/// Runs a node with TLS and an authorizer, and appends each acknowledged value to the file
-/// `values-ID`. The directory must have the files of `quorate certs --node localhost,127.0.0.1`.
-#[allow(clippy::disallowed_methods)] // the load is paced in real time
-pub fn count(dir: &str, id: i32, voters: &str, is_stopped: &AtomicBool) {
-    let config = Config::new(format!("{dir}/data-{id}"), id, voters)
+/// Configures a node with TLS and an authorizer. The directory must have the files of
+/// `quorate certs --node localhost,127.0.0.1`.
+pub fn config(dir: &str, id: i32, voters: &str) -> Config {
+    Config::new(format!("{dir}/data-{id}"), id, voters)
         .set("log.dirs.any.file.system", true)
         .set("metadata.log.segment.bytes", 8 << 20)
         .set("metadata.log.max.record.bytes.between.snapshots", 65_536)
@@ -46,8 +45,15 @@ pub fn count(dir: &str, id: i32, voters: &str, is_stopped: &AtomicBool) {
             "authorizer.class.name",
             "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         )
-        .set("super.users", "User:CN=localhost");
-    let node = Node::start(config.format_if_empty().found_with_all(), Counter(0)).expect("a node");
+        .set("super.users", "User:CN=localhost")
+        .format_if_empty()
+        .found_with_all()
+}
+
+/// Runs a node with [`config`], and appends each acknowledged value to the file `values-ID`.
+#[allow(clippy::disallowed_methods)] // the load is paced in real time
+pub fn count(dir: &str, id: i32, voters: &str, is_stopped: &AtomicBool) {
+    let node = Node::start(config(dir, id, voters), Counter(0)).expect("a node");
     let values = File::options()
         .create(true)
         .append(true)

@@ -1,5 +1,6 @@
 //! Tests keys with a TTL and their renewals, through the command, the Rust client and librdkafka.
 
+use super::client_members::{record_members, wait_for_count};
 use super::client_services::until;
 use super::restoring::{SMALL, log_start, run_client, save};
 use crate::common::keys::{
@@ -11,8 +12,8 @@ use crate::common::{
     wait_for,
 };
 use quorate_client::{
-    BatchBuilder, Bytes, Client, ClientBuilder, Condition, ErrorCode, KeyError, NewRecord, Offset,
-    Renewal, Write,
+    BatchBuilder, Bytes, Client, ClientBuilder, Condition, ErrorCode, KeyError, Member, NewRecord,
+    Offset, Renewal, Write,
 };
 use quorate_testbed::{Voters, Way};
 use rdkafka::message::{Header, OwnedHeaders};
@@ -28,7 +29,7 @@ const SHORT: Duration = Duration::from_millis(100);
 /// A TTL that is longer than any stall of a busy machine.
 pub const TTL: Duration = s(6);
 
-/// Switches expiry on with this build's command. A new leader first waits for its observers.
+/// Switches expiry on. A new leader first waits for its observers.
 pub fn switch_expiry_on(voters: &Voters) {
     let server = format!("--bootstrap-server={}", voters.bootstrap());
     let arguments = ["quorum", "policy", "--set", "expiry=on", &server];
@@ -375,5 +376,33 @@ async fn ttl_survives_in_the_saved_key_index() -> TestResult {
     until("a saved index", is_saved).await?;
     check_expiry_after_a_restart(&mut voter, &client).await?;
     voter.wait_for_log(1, &["loaded the saved key index"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fleet_returns_to_heartbeats_after_a_restore_from_before_the_switch() -> TestResult {
+    let voter = fixed_voter().failure_detection(FailureDetection::Fixed);
+    let mut voter = with_conditions(voter.start()?);
+    let client = client_of(&voter).await?;
+    // A backup by release 0.7.0 can have such keys of a dead worker, whose TTLs have no effect.
+    let dead = [("lock", ""), ("heartbeat", "6000 id expiring")];
+    let put = |(key, value)| Write::put(format!("workers/x/{key}"), value);
+    client.write(&dead.map(put)).await?;
+    let backup = voter.directory().join("backup");
+    save(&voter, &backup);
+    switch_expiry_on(&voter);
+    let _registration = client.register("workers/", "live", "", TTL).await?;
+    let mut history = record_members(&client);
+    wait_for_count(&mut history, 2).await?;
+
+    restore(&mut voter, &backup)?;
+    let mut heartbeats = client.watch("workers/live/heartbeat", None).await?;
+    for _ in 0..2 {
+        let changes = timeout(WAIT_TIMEOUT, heartbeats.next()).await??;
+        assert!(changes[0].value.is_some());
+    }
+    let only_live = |members: &[Member]| members.len() == 1 && members[0].id == "live";
+    let buried = history.wait_for(|reports| reports.last().is_some_and(|last| only_live(last)));
+    timeout(WAIT_TIMEOUT, buried).await??;
     Ok(())
 }

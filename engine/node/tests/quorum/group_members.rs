@@ -17,6 +17,7 @@ use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupRes
 use quorate_wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest, SyncGroupResponse};
 use quorate_wire::{ApiRequest, ApiResponse, Writer};
+use serde::{Deserialize, Serialize};
 
 const GROUP: &str = "readers";
 
@@ -24,6 +25,7 @@ const GROUP: &str = "readers";
 const ASSIGNMENT: &[u8] = b"\0\0\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0";
 
 /// The only member of the group.
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Member {
     id: String,
     generation: i32,

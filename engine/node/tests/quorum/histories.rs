@@ -17,12 +17,18 @@ pub fn unformatted() -> Result<Voters, Box<dyn Error>> {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .configure()?;
+    replace_voters_by_bootstrap_servers(&mut voters)?;
+    Ok(voters)
+}
+
+/// Configures three nodes to learn the voters from the log or from each other.
+pub fn replace_voters_by_bootstrap_servers(voters: &mut Voters) -> Result<(), Box<dyn Error>> {
     let servers: Vec<_> = voters.ids().map(|id| voters.peer_address(id)).collect();
     let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
     for id in 1..=3 {
         voters.set(id, &format!("controller.quorum.voters=\n{servers}"))?;
     }
-    Ok(voters)
+    Ok(())
 }
 
 pub fn format_anew(voters: &Voters, id: i32, options: &[&str]) {

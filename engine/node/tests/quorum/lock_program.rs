@@ -1,5 +1,5 @@
-//! A user of one lock that follows commands. `build-releases` also builds this file as a program on
-//! release 0.5.0, so it may use only the API of that release.
+//! A user of one lock that follows commands. `build-last-release` also builds this file as a
+//! program on the last release, so it may use only the API of that release.
 
 use quorate_client::{Client, KeyError, Lock, Write};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::common::{
     run, s, scratch_dir, voters, wait_for,
 };
 use crate::quorum::histories::format_anew;
-use crate::quorum::older_releases::{THIRD, release, switch, voters_running};
+use crate::quorum::last_release::{last_release_voters, switch};
 use crate::quorum::restoring::{SMALL, compact_past, restore, run_client, save, upgrade};
 use quorate_net::access::{exactly, list_rules, list_users};
 use quorate_net::blocking_client::BlockingClient;
@@ -516,8 +516,8 @@ impl Drop for EndOfLoad<'_> {
 }
 
 #[test]
-fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() -> TestResult {
-    let mut secured = Secured::of(voters_running(release(THIRD)))?;
+fn secured_quorum_of_the_last_release_upgrades_and_imports_acls_under_load() -> TestResult {
+    let mut secured = Secured::of(last_release_voters(3))?;
     let stranger = secured.settings(SCRAM).replace(PASSWORD, "wrong");
     fs::write(secured.file("stranger"), stranger)?;
     let servers = secured.bootstrap(SCRAM);
@@ -556,14 +556,6 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
         };
         for id in 1..=3 {
             wait_for_load();
-            let early = [
-                "security",
-                "switch",
-                "--bootstrap-server",
-                &secured.voters.bootstrap(),
-            ];
-            let early = quorate(&early, "", WAIT_TIMEOUT);
-            assert_refused(&early, &["before 0.4.0"]);
             switch(&mut secured.voters, id, Path::new(QUORATE))?;
         }
         command(&secured, &save, "").expect_success();
@@ -572,23 +564,6 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
         Ok(())
     })?;
     assert!(read_all(&secured.voters.bootstrap()).len() >= appended.into_inner());
-
-    // A backup by the third release would omit the users. It is refused, and the old file is kept.
-    let saved = fs::read(&backup)?;
-    assert_refused(&command(&secured, &save, ""), &["POLICY_VIOLATION"]);
-    assert_eq!(fs::read(&backup)?, saved);
-    let leader = secured.voters.leader()?.leader_id;
-    secured
-        .voters
-        .wait_for_log(leader, &["a backup is refused"]);
-    command(&secured, &["group", "list"], "").expect_success();
-    let servers = ["--bootstrap-server", &secured.voters.bootstrap()];
-    quorate(&[&save[..], &servers].concat(), "", WAIT_TIMEOUT).expect_success();
-
-    secured.voters.stop(1)?;
-    secured.voters.set_node_binary(1, &release(THIRD));
-    secured.voters.start(1)?;
-    assert!(!secured.voters.wait_for_end(1)?.success());
     Ok(())
 }
 

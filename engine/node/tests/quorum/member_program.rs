@@ -1,5 +1,5 @@
 //! A worker that follows the members under `workers/`, and responds to each command with one line.
-//! `build-releases` builds this file as a program on release 0.7.0, so it may use only that API.
+//! `build-last-release` builds this file on the last release, so it may use only that API.
 
 use quorate_client::{Client, Member, Registration};
 use std::sync::{Arc, Mutex};

@@ -2,7 +2,7 @@
 
 use super::{Archive, copy_tree, single_voter};
 use crate::common::{Started, TestResult, WAIT_TIMEOUT, run, voters};
-use crate::quorum::older_releases::release;
+use crate::quorum::last_release::last_release;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -140,8 +140,8 @@ fn restart_of_a_quiet_compacted_quorum_causes_no_later_gap() -> TestResult {
 }
 
 #[test]
-fn runs_of_0_7_0_and_of_this_release_continue_and_restore_each_other() -> TestResult {
-    let (old, archive) = (release("5262d064"), Archive::new());
+fn runs_of_the_last_release_and_of_this_build_continue_and_restore_each_other() -> TestResult {
+    let (old, archive) = (last_release(), Archive::new());
     let nodes = voters(1).program(old.clone()).start()?;
     let server = nodes.bootstrap();
     let run_old = |words: &[&str]| {
