@@ -17,10 +17,9 @@ use crate::measure::{Outcome, Plan};
 use quorate::dev::certs::Authority;
 use quorate_format::wall_clock::unix_secs;
 use quorate_security::ClientSecurity;
-use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, poll_until};
+use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, http, poll_until};
 use rustix::process::{Pid, Signal};
-use std::io::{self, Write};
-use std::net::TcpStream;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -234,13 +233,9 @@ impl Quorum {
         Ok((voters.ids().map(address).collect(), security))
     }
 
-    /// Returns a voter's raw HTTP response to `GET /metrics`.
+    /// Returns a voter's metrics in the Prometheus text format.
     pub(crate) fn metrics(&self, id: i32) -> io::Result<String> {
-        let port = self.voters.admin_port(id);
-        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream
-            .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-        io::read_to_string(stream)
+        Ok(http::get(&self.voters.admin_address(id), "/metrics")?.body)
     }
 
     /// Returns the lines in which the nodes have reported slow commits and their longest stages.

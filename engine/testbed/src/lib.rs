@@ -15,6 +15,7 @@
 mod builder;
 mod cluster;
 mod conversation;
+pub mod http;
 pub mod loop_device;
 mod machine;
 mod minio;

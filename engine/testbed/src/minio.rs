@@ -1,12 +1,11 @@
 //! Runs MinIO on loopback, as the S3 store of a test. `.ci/install` provides the program.
 
 use crate::cluster::process::Process;
+use crate::http;
 use crate::machine::PortBlock;
 use crate::wait::{WAIT_TIMEOUT, poll_until};
 use std::error::Error;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
@@ -50,19 +49,11 @@ impl Minio {
             dir,
         };
         poll_until(WAIT_TIMEOUT, || {
-            minio.is_ready().filter(|is_ready| *is_ready)
+            let health = http::get(&minio.address(), "/minio/health/cluster").ok()?;
+            (health.status == 200).then_some(())
         })
         .ok_or("MinIO has not become ready")?;
         Ok(minio)
-    }
-
-    fn is_ready(&self) -> Option<bool> {
-        let mut stream = TcpStream::connect(self.address()).ok()?;
-        let request = b"GET /minio/health/cluster HTTP/1.0\r\nHost: localhost\r\n\r\n";
-        stream.write_all(request).ok()?;
-        let mut status = [0; 12];
-        stream.read_exact(&mut status).ok()?;
-        Some(status.ends_with(b"200"))
     }
 
     /// Returns the host and the port of the server.

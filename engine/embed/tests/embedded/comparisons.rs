@@ -1,8 +1,8 @@
 //! Triggers snapshots, and waits until the nodes have compared the hashes of their states.
 
-use crate::http::get;
 use crate::quorum::{Quorum, commit, metric, when_available};
 use quorate_engine::{Node, StateMachine};
+use quorate_testbed::http::get;
 use quorate_testbed::wait_for;
 
 /// Triggers a snapshot on all nodes, and returns its end offset.
@@ -48,7 +48,9 @@ pub fn assert_survives_majority<S: StateMachine>(quorum: &Quorum, nodes: &[Node<
     wait_for_agreement(&majority);
     let end = wait_for_agreement(&majority);
     wait_for("an alarm about the second snapshot", || {
-        let page = get(&quorum.admin_address(), "/readyz?verbose");
+        let page = get(&quorum.admin_address(), "/readyz?verbose")
+            .unwrap()
+            .body;
         let (_, rest) = page.split_once("differ at offset ")?;
         let offset: i64 = rest.lines().next()?.parse().unwrap();
         (offset >= end).then_some(())

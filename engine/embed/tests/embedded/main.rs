@@ -9,7 +9,6 @@ mod comparisons;
 mod example;
 mod examples;
 mod founding;
-mod http;
 mod mistakes;
 mod names;
 mod partitions;

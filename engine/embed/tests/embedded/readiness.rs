@@ -1,7 +1,7 @@
 //! Tests the readiness checks on the admin listener of an embedded node.
 
-use crate::http::get;
 use crate::quorum::Quorum;
+use quorate_testbed::http::get;
 use quorate_testbed::wait_for;
 
 /// Parses lines such as `[+]state: ...`, and returns the names of the checks.
@@ -23,7 +23,7 @@ fn exported_checks(page: &str) -> Vec<&str> {
 fn readiness_metrics_match_readyz_including_the_state_machine_check() {
     let quorum = Quorum::of(1).with_admin_listener(0);
     let _nodes = quorum.start_all();
-    let page = |path| get(&quorum.admin_address(), path);
+    let page = |path| get(&quorum.admin_address(), path).unwrap().body;
     // The set of checks changes during startup, so it must be the same before and after the scrape.
     let (readyz, metrics) = wait_for("a stable set of checks that includes the state", || {
         let [before, metrics, after] = ["/readyz?verbose", "/metrics", "/readyz?verbose"].map(page);

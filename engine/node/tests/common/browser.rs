@@ -3,7 +3,7 @@
 //! It needs `chromium` and `chromedriver` (Debian: chromium, chromium-driver). The browser's
 //! background networking is disabled, so no request leaves the machine.
 
-use super::http::exchange;
+use super::exchange;
 use super::wait_for;
 use quorate_testbed::{PortBlock, Process};
 use serde_json::{Value, json};
