@@ -1,50 +1,18 @@
-//! A watcher of etcd. Its messages declare only the `rpc.proto` fields that the benchmark uses.
+//! A watcher of etcd.
 
 use super::{KEY_PREFIX, Receipts, Spec, monotonic_ns, own_prefix};
-use crate::clients::grpc::{self, FRAME_HEADER_BYTES};
+use crate::clients::etcd_link::prefix_end;
+use crate::clients::grpc;
 use crate::measure::Outcome;
-use bytes::{Buf, BytesMut};
-use prost::Message;
+use quorate_etcd::api::messages::{WatchCreate, WatchRequest, WatchResponse};
 use std::cell::RefCell;
 use std::convert::Infallible;
+use std::time::Duration;
+use tokio::time::timeout;
 
-const WATCH_PATH: &str = "/etcdserverpb.Watch/Watch";
-
-#[derive(Message)]
-struct WatchRequest {
-    #[prost(message, required, tag = "1")]
-    create: WatchCreate,
-}
-
-#[derive(Message)]
-struct WatchCreate {
-    #[prost(string, tag = "1")]
-    key: String,
-    #[prost(string, tag = "2")]
-    range_end: String,
-    #[prost(int64, tag = "3")]
-    start_revision: i64,
-}
-
-#[derive(Message)]
-struct WatchResponse {
-    #[prost(bool, tag = "4")]
-    canceled: bool,
-    #[prost(message, repeated, tag = "11")]
-    events: Vec<Event>,
-}
-
-#[derive(Message)]
-struct Event {
-    #[prost(message, required, tag = "2")]
-    kv: KeyValue,
-}
-
-#[derive(Message)]
-struct KeyValue {
-    #[prost(int64, tag = "3")]
-    mod_revision: i64,
-}
+/// The client gives up on a stream that is silent for a minute, but a watch may be idle for longer.
+/// So each wait is restarted after this time.
+const WAIT_MAX: Duration = Duration::from_secs(50);
 
 /// Runs reader `number` until it fails.
 pub(super) async fn follow(
@@ -58,44 +26,30 @@ pub(super) async fn follow(
         KEY_PREFIX.to_owned()
     };
     let create = WatchCreate {
-        // The character `0` follows `/`, with which both prefixes end.
-        range_end: format!("{}0", key.trim_end_matches('/')),
-        key,
+        range_end: prefix_end(&key),
+        key: key.into(),
         start_revision: spec.first_version,
+        ..WatchCreate::default()
     };
-    let connection = grpc::connect(spec.server_of(number)).await?;
-    let request = WatchRequest { create };
-    let (_requests, mut responses) =
-        grpc::start_call(&connection, WATCH_PATH, &request, false).await?;
-    let mut input = BytesMut::new();
-    while let Some(data) = responses.data().await {
-        let (data, now) = (data?, monotonic_ns());
-        responses.flow_control().release_capacity(data.len())?;
-        input.extend_from_slice(&data);
-        while let Some(response) = take_response(&mut input)? {
-            if response.canceled {
-                return Err("etcd has cancelled the watch".into());
-            }
-            let mut receipts = receipts.borrow_mut();
-            receipts.is_connected = true;
-            for Event { kv } in response.events {
-                receipts.add(kv.mod_revision..kv.mod_revision + 1, now);
-            }
+    let request = WatchRequest {
+        create_request: Some(create),
+        ..WatchRequest::default()
+    };
+    let client = grpc::connect(spec.server_of(number)).await?;
+    let mut watch = client.open("Watch/Watch").await?;
+    watch.send(&request, false);
+    loop {
+        let Ok(response) = timeout(WAIT_MAX, watch.next::<WatchResponse>()).await else {
+            continue;
+        };
+        let (response, now) = (response?.ok_or("etcd has ended the watch")?, monotonic_ns());
+        if response.canceled {
+            return Err("etcd has cancelled the watch".into());
+        }
+        let mut receipts = receipts.borrow_mut();
+        receipts.is_connected = true;
+        for kv in response.events.into_iter().flat_map(|event| event.kv) {
+            receipts.add(kv.mod_revision..kv.mod_revision + 1, now);
         }
     }
-    Err("etcd has ended the watch".into())
-}
-
-/// Removes the first message from `input`, if it has arrived completely.
-fn take_response(input: &mut BytesMut) -> Outcome<Option<WatchResponse>> {
-    let Some(mut length) = input.get(1..FRAME_HEADER_BYTES) else {
-        return Ok(None);
-    };
-    let end = FRAME_HEADER_BYTES + length.get_u32() as usize;
-    let Some(message) = input.get(FRAME_HEADER_BYTES..end) else {
-        return Ok(None);
-    };
-    let response = WatchResponse::decode(message)?;
-    input.advance(end);
-    Ok(Some(response))
 }

@@ -2,7 +2,7 @@
 
 use super::{Arguments, SYSTEMS};
 use crate::clients::etcd_keys;
-use crate::clients::grpc::{self, PUT_PATH, PutRequest, call_unary, connect, connect_to_leader};
+use crate::clients::grpc::{self, connect, connect_to_leader};
 use crate::clients::key_calls::{Call, Store, client_key, new_key};
 use crate::measure::meter::{Meter, resident_mib, wait_until_idle};
 use crate::measure::rounds::RoundResults;
@@ -13,8 +13,9 @@ use crate::systems::processes::Processes;
 use crate::systems::site::Site;
 use crate::systems::{Cluster, etcd};
 use bytes::Bytes;
-use quorate_etcd::api::messages::{self, Op, TxnRequest, WatchCreate, WatchRequest, WatchResponse};
-use quorate_etcd::transfer::client::Client;
+use quorate_etcd::api::messages::{
+    Done, Op, PutRequest, TxnRequest, WatchCreate, WatchRequest, WatchResponse,
+};
 use rustix::process::Signal;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -205,7 +206,7 @@ impl Members {
             let leader = connect(grpc::find_leader(&self.endpoints).await?).await?;
             for first in keys.clone().step_by(125) {
                 let put = |number| {
-                    Op::Put(&messages::PutRequest {
+                    Op::Put(&PutRequest {
                         key: format!("{number:016}").into(),
                         value: PUT_VALUE,
                         ..Default::default()
@@ -216,7 +217,7 @@ impl Members {
                     success: (first..keys.end).take(125).map(put).collect(),
                     ..TxnRequest::default()
                 };
-                call_unary::<()>(&leader, etcd_keys::TXN_PATH, &request).await?;
+                leader.call::<Done>("KV/Txn", &request).await?;
             }
             Ok(())
         })?;
@@ -244,7 +245,7 @@ impl Members {
 /// keys of all clients.
 async fn watch_latencies(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     let key = Bytes::from(new_key());
-    let watcher = Client::connect(grpc::find_leader(endpoints).await?, &Default::default()).await?;
+    let watcher = connect(grpc::find_leader(endpoints).await?).await?;
     let mut stream = watcher.open("Watch/Watch").await?;
     let create_request = Some(WatchCreate {
         key: key.clone(),
@@ -279,11 +280,8 @@ async fn watch_latencies(endpoints: &[String], plan: &Plan) -> Outcome<Latencies
     });
     let run = tasks::run(plan, writers.collect(), async move |(connection, key)| {
         let sent = start.elapsed().as_nanos() as u64;
-        let put = PutRequest {
-            key: key.clone(),
-            value: sent.to_le_bytes().repeat(32).into(),
-        };
-        call_unary(connection, PUT_PATH, &put).await
+        let value = sent.to_le_bytes().repeat(32).into();
+        grpc::put(connection, key.clone(), value).await.map(drop)
     });
     let (puts, _) = run.await?;
     // An empty value ends the watch.

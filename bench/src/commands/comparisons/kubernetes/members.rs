@@ -11,7 +11,9 @@ use crate::systems::etcd::{self, Member};
 use crate::systems::processes::Processes;
 use crate::systems::site::Site;
 use quorate_client::ListenerKind;
-use quorate_etcd::api::messages::{Done, Empty, MemberListResponse, RangeRequest};
+use quorate_etcd::api::messages::{
+    Done, Empty, MemberAddRequest, MemberListResponse, MemberRequest, RangeRequest,
+};
 use quorate_etcd::tls::Files;
 use rustix::process::Signal;
 use std::cell::{Cell, RefCell};
@@ -26,26 +28,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The minimum free memory and free disk space. The run aborts if either falls below this.
 const FREE_BYTES_MIN: f64 = 1e9;
-
-const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
-const MEMBER_ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
-const MEMBER_REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
-const MEMBER_PROMOTE: &str = "/etcdserverpb.Cluster/MemberPromote";
-
-#[derive(prost::Message)]
-struct MemberAdd {
-    #[prost(string, repeated, tag = "1")]
-    peer_urls: Vec<String>,
-    #[prost(bool, tag = "2")]
-    is_learner: bool,
-}
-
-/// The request of MemberRemove and of MemberPromote.
-#[derive(prost::Message)]
-struct MemberId {
-    #[prost(uint64, tag = "1")]
-    id: u64,
-}
 
 /// The member that the run kills.
 pub(super) struct KilledMember {
@@ -323,33 +305,44 @@ async fn replace_with_learner(survivor: &str, old: u64, new: Member) -> Outcome<
     let connection = grpc::connect(survivor).await?;
     let peer_urls = vec![new.peer_url()];
     loop {
-        let list: MemberListResponse =
-            grpc::call_unary(&connection, MEMBER_LIST, &Empty {}).await?;
+        let list: MemberListResponse = connection.call("Cluster/MemberList", &Empty {}).await?;
         if let Some(added) = list.members.iter().find(|one| one.peer_urls == peer_urls) {
             return Ok(added.id);
         }
         if list.members.iter().any(|one| one.id == old) {
-            grpc::call_unary::<()>(&connection, MEMBER_REMOVE, &MemberId { id: old }).await?;
+            connection
+                .call::<Done>("Cluster/MemberRemove", &member_request(old))
+                .await?;
         }
-        let request = MemberAdd {
+        let request = MemberAddRequest {
             peer_urls: peer_urls.clone(),
             is_learner: true,
         };
-        grpc::call_unary::<()>(&connection, MEMBER_ADD, &request).await?;
+        connection
+            .call::<Done>("Cluster/MemberAdd", &request)
+            .await?;
     }
 }
 
 /// Promotes an etcd learner to a voter. Fails until the learner has caught up.
 async fn promote(survivor: &str, id: u64) -> Outcome<()> {
     let connection = grpc::connect(survivor).await?;
-    let list: MemberListResponse = grpc::call_unary(&connection, MEMBER_LIST, &Empty {}).await?;
-    if list
+    let list: MemberListResponse = connection.call("Cluster/MemberList", &Empty {}).await?;
+    if !list
         .members
         .iter()
         .any(|one| one.id == id && !one.is_learner)
     {
-        Ok(())
-    } else {
-        grpc::call_unary(&connection, MEMBER_PROMOTE, &MemberId { id }).await
+        connection
+            .call::<Done>("Cluster/MemberPromote", &member_request(id))
+            .await?;
+    }
+    Ok(())
+}
+
+fn member_request(id: u64) -> MemberRequest {
+    MemberRequest {
+        id,
+        ..MemberRequest::default()
     }
 }
