@@ -105,7 +105,7 @@ impl<'a> ConsumerGroupsSection<'a> {
 pub(super) fn write_group_metrics(page: &mut Exposition, report: &ConsumerGroupReport) {
     let help = "Consumer groups with a committed offset.";
     page.write_single_metric(
-        "quorate_replica::groups",
+        "quorate_groups",
         MetricType::Gauge,
         help,
         report.offsets.iter().count(),
