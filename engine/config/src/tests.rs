@@ -399,7 +399,9 @@ fn value_in_latin1_is_refused_with_its_place_and_is_not_printed() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let bytes = [MINIMAL.as_bytes(), b"ssl.key.password=s\xe9same\n"].concat();
     fs::write(&file, bytes).unwrap();
-    let message = message(ServerConfig::from_file(file.path()));
+    let message = ServerConfig::from_file(file.path())
+        .unwrap_err()
+        .to_string();
     let place = format!("{}:7: ", file.path().display());
     assert!(message.starts_with(&place), "{message}");
     assert!(message.ends_with("Save the file as UTF-8"), "{message}");

@@ -203,7 +203,7 @@ async fn serve(
     stop_node(&supervisor, stop).await
 }
 
-/// Raises the limit of open files as far as possible. Returns how many client connections it allows.
+/// Raises the limit of open files to its maximum. Returns how many client connections that allows.
 fn raise_open_files_limit() -> u32 {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let limit = Rlimit {

@@ -93,7 +93,7 @@ pub fn move_into_member_dir(dir: &Path) -> Result<(), String> {
     finish_move(dir)
 }
 
-/// Fails if `member` is on another file system than `dir`, because a rename cannot move files there.
+/// Fails if `member` is on another file system than `dir`, to which no file can be renamed.
 fn check_same_file_system(dir: &Path) -> Result<(), String> {
     let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
     let target = device(&layout::engine_dir(dir)).or(device(&dir.join(layout::MEMBER_DIR)));

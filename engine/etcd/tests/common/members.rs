@@ -185,13 +185,11 @@ impl Members {
 
     /// Waits until a member has stored which cluster it belongs to. It serves clients earlier.
     fn wait_for_bootstrap(&self, member: u16) {
-        let log_dirs = ["member/wal", "."]
-            .map(|files| self.path(&format!("m{member}.etcd/{files}/{TOPIC}-0")));
+        let log_dir = self.path(&format!("m{member}.etcd/member/wal/{TOPIC}-0"));
         self.wait_for(&format!("member {member} finishes bootstrap"), || {
             self.cluster
                 .log_since_start(member.into())
                 .find("ready to serve client requests")?;
-            let log_dir = log_dirs.iter().find(|dir| fs::exists(dir).unwrap())?;
             has_finished_bootstrap(log_dir.as_ref()).then_some(())
         });
         self.cluster.wait_for_queued_writes(member.into());

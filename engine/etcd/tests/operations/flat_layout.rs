@@ -1,160 +1,63 @@
-//! Tests of the data directories of state version 2, whose `member` directory is a placeholder, and
-//! of their switch to version 3.
+//! Tests of data directories in the flat layout, whose files move into `member` at the next start.
 
+use super::released_data::fixtures;
+use super::upgrade::last_release;
 use crate::common::members::Members;
 use crate::common::{PROGRAM, assert_has, output};
 use crate::judges::built;
-use crate::operations::upgrade::last_release;
-use quorate_testbed::FailureDetection;
+use quorate_etcd::api::messages::{Empty, SnapshotResponse};
 use std::fs;
 use std::path::PathBuf;
+
+/// The release whose stored directory has state version 1, and no `member` directory.
+const VERSION_1: &str = "a60afe8";
+/// The release whose stored directory has state version 2, and a placeholder.
+const VERSION_2: &str = "8a29883e";
+const HAS_STORED_KEYS: &str = "until get {key: a, end: z, keys_only: true} => {count: 102}";
+const IS_EMPTY: &str = "get {key: a} => {count: ~}";
 
 fn data(members: &Members, name: &str) -> PathBuf {
     PathBuf::from(members.path("m0.etcd")).join(name)
 }
 
-/// Starts or restarts the member, and asserts that it creates its `member` directory.
-fn restart(members: &mut Members) {
-    members.start_all();
-    assert!(data(members, "member/wal/quorate-etcd.wal").is_file());
-    assert!(data(members, "member/snap").is_file());
-}
-
-/// Lets release 0.4.0 create a cluster, and restarts it with this build.
-fn create(members: &mut Members) {
-    members.program = last_release();
-    members.start_all();
-    (0..members.count).for_each(|member| members.wait_for_log(member, "ready to serve"));
-    PROGRAM.clone_into(&mut members.program);
-    restart(members);
-}
-
-fn filled_cluster() -> Members {
-    let mut members = Members::new(1, "");
-    create(&mut members);
-    members.session(0).run("puts a");
+/// Returns a stopped cluster of one, with the stored directory of `release`.
+fn stored_member(release: &str) -> Members {
+    let members = Members::new(1, "");
+    let stored = fixtures("single-member").unpack(release);
+    fs::rename(stored, members.path("m0.etcd")).unwrap();
     members
 }
 
-#[test]
-fn member_without_its_member_directory_starts_empty_and_keeps_the_old_files() {
-    let mut members = filled_cluster();
-    fs::write(data(&members, "notes"), "").unwrap();
-    fs::rename(data(&members, "member"), members.path("wiped-1")).unwrap();
-    let second = members.words(0).replace(&members.url(0), &members.url(1));
-    assert_has(&members.run(&second).unwrap_err(), "another process");
+fn assert_starts_with_its_data_in_member(members: &mut Members) {
+    members.start(0);
+    members.session(0).run(HAS_STORED_KEYS);
     members.kill(0);
-    let restore = members.run("restore file --data-dir m0.etcd");
-    assert_has(&restore.unwrap_err(), "not empty");
-    members.start_all();
-    members.wait_for_log(0, "wiped-1");
-    members.session(0).run("get {key: a} => {count: ~}");
-    members.kill(0);
-    fs::remove_dir_all(data(&members, "member")).unwrap();
-    create(&mut members);
-    members.session(0).run("puts b");
-    assert!(data(&members, "notes").exists());
-
-    // Simulate a crash in the middle of the second wipe.
-    members.kill(0);
-    fs::rename(data(&members, "member"), members.path("wiped-2")).unwrap();
-    fs::create_dir(data(&members, "member")).unwrap();
-    fs::create_dir(data(&members, "wiped-2")).unwrap();
-    let [from, to] = ["meta.properties", "wiped-2/meta.properties"].map(|one| data(&members, one));
-    fs::rename(from, to).unwrap();
-    members.start_all();
-    members.session(0).run("get {key: b} => {count: ~}");
-
-    // Each `wiped-N` directory is a complete data directory once `member` is moved back into it.
-    for (folder, key) in [("wiped-1", "a"), ("wiped-2", "b")] {
-        members.kill(0);
-        fs::rename(members.path(folder), data(&members, folder).join("member")).unwrap();
-        members.flags = format!("--data-dir m0.etcd/{folder}");
-        members.start(0);
-        (members.session(0)).run(&format!("get {{key: a, end: z}} => {{kvs: [{key}]}}"));
-    }
+    assert_eq!(members.shell("ls m0.etcd"), "member\nmember-mark.json\n");
 }
 
 #[test]
-fn member_directory_from_another_data_directory_is_refused() {
-    let mut members = filled_cluster();
-    members.kill(0);
-    fs::rename(data(&members, "member"), members.path("copy")).unwrap();
-    create(&mut members);
-    members.kill(0);
-    fs::remove_dir_all(data(&members, "member")).unwrap();
-    fs::rename(members.path("copy"), data(&members, "member")).unwrap();
-    let refusal = members.run(&members.words(0)).unwrap_err();
-    assert_has(&refusal, "from another data directory");
+fn files_move_into_member_at_any_state_version_and_the_last_release_still_opens_them() {
+    for (release, version) in [(VERSION_1, 1), (VERSION_2, 2)] {
+        let mut members = stored_member(release);
+        assert_starts_with_its_data_in_member(&mut members);
 
-    fs::create_dir(members.path("new")).unwrap();
-    fs::rename(data(&members, "member"), members.path("new/member")).unwrap();
-    let refusal = members.run(&format!("{} --data-dir new", members.words(0)));
-    assert_has(&refusal.unwrap_err(), "holds no data itself");
-}
-
-#[test]
-fn older_copy_of_the_member_directory_is_refused() {
-    let mut members = filled_cluster();
-    let marked = data(&members, "member/wal/quorate-etcd.wal");
-    let older = fs::read(&marked).unwrap();
-    restart(&mut members);
-    members.kill(0);
-    fs::write(marked, older).unwrap();
-    let refusal = members.run(&members.words(0)).unwrap_err();
-    assert_has(&refusal, "is an older copy");
-}
-
-#[test]
-fn kill_while_creating_the_member_directory_loses_no_data() {
-    let mut members = filled_cluster();
-    for is_renamed in [true, false] {
-        members.kill(0);
-        let flags = fs::read_to_string(data(&members, "first-flags.json")).unwrap();
-        assert_has(&flags, "member_folder");
-        let earlier = flags.replace("member_folder", "unknown");
-        fs::write(data(&members, "first-flags.json"), earlier).unwrap();
-        if !is_renamed {
-            let [from, to] = ["member", "member.unfinished"].map(|one| data(&members, one));
-            fs::rename(from, to).unwrap();
-        }
-        restart(&mut members);
-        members.session(0).run("get {key: a} => {count: 1}");
-    }
-}
-
-#[test]
-fn members_that_join_an_older_cluster_keep_its_layout_and_can_downgrade() {
-    let mut members = Members::new(3, "").detection(FailureDetection::Default);
-    create(&mut members);
-    members.session(0).run("until puts a");
-    for state in ["new", "existing"] {
-        members.kill(0);
-        members.shell("rm -r m0.etcd m0.log");
-        members.flags = format!("--initial-cluster-state={state}");
-        PROGRAM.clone_into(&mut members.program);
-        members.start(0);
-        members.wait_for_health(0);
-        members.wait_for_log(0, "`member` is not a backup");
         members.program = last_release();
         members.start(0);
-        members
-            .session(0)
-            .run("until get {key: a} => {kvs: [a]} \n status {} => {isLearner: ~}");
+        members.wait_for_log(0, "`member` is not a backup");
+        members.session(0).run(HAS_STORED_KEYS);
+        members.stop(0);
+        assert!(data(&members, "meta.properties").exists());
+
+        PROGRAM.clone_into(&mut members.program);
+        assert_starts_with_its_data_in_member(&mut members);
+        members.start(0);
+        members.session(0);
+        members.wait_for_count(0, "quorate_etcd_state_version", version);
     }
 }
 
 #[test]
-fn layout_migration_completes_despite_a_kill_at_any_step() {
-    let mut members = filled_cluster();
-    let upgrade = format!("upgrade --endpoint {}", members.url(0));
-    assert_has(&members.run(&upgrade).unwrap(), "has version 2");
-    assert_has(
-        &members.run(&(upgrade + " --to 3")).unwrap(),
-        "has version 3",
-    );
-    members.kill(0);
-    members.shell("cp -r m0.etcd switched");
+fn move_completes_despite_a_kill_at_any_step() {
     let steps = [
         "cd m0.etcd",
         "touch move-in.unfinished",
@@ -162,32 +65,155 @@ fn layout_migration_completes_despite_a_kill_at_any_step() {
         "mkdir -p member/snap/db",
         "mv __cluster_metadata-0 member/wal",
         "mv meta.properties first-flags.json member/wal",
+        // The last release was killed while it moved the files out again.
+        "mv move-in.unfinished move-out.unfinished; mv member/wal/__cluster_metadata-0 .",
+        "mv member/wal/* .; rm -r member",
     ];
     for done in 1..=steps.len() {
-        members.shell(&format!(
-            "rm -r m0.etcd; cp -r switched m0.etcd; {}",
-            steps[..done].join(";")
-        ));
-        members.start_all();
-        members.session(0).run("get {key: a} => {kvs: [a]}");
-        members.kill(0);
-        assert_eq!(members.shell("ls m0.etcd"), "member\nmember-mark.json\n");
+        let mut members = stored_member(VERSION_2);
+        members.shell(&steps[..done].join(";"));
+        assert_starts_with_its_data_in_member(&mut members);
     }
 }
 
 #[test]
-fn etcd_and_release_0_4_0_refuse_a_new_layout_directory_without_modifying_it() {
+fn files_of_a_running_member_are_not_moved() {
+    let mut members = stored_member(VERSION_2);
+    members.program = last_release();
+    members.start(0);
+    members.session(0).run(HAS_STORED_KEYS);
+    let second = members.words(0).replace(&members.url(0), &members.url(1));
+    let refusal = output(&mut members.command(PROGRAM, &second)).unwrap_err();
+    assert_has(&refusal, "another process");
+    assert!(!data(&members, "move-in.unfinished").exists());
+}
+
+#[test]
+fn placeholder_on_another_file_system_is_refused_until_it_is_copied_back() {
+    let mut members = stored_member(VERSION_2);
+    let other = tempfile::tempdir_in("/dev/shm").unwrap();
+    let other = other.path().display();
+    members.shell(&format!(
+        "cd m0.etcd; mv member {other}; ln -s {other}/member ."
+    ));
+    let refusal = members.run(&members.words(0)).unwrap_err();
+    assert_has(&refusal, "on another file system");
+    members.shell(&format!("cd m0.etcd; rm member; cp -r {other}/member ."));
+    assert_starts_with_its_data_in_member(&mut members);
+}
+
+#[test]
+fn member_without_its_placeholder_starts_empty_and_keeps_the_old_files() {
+    let killed_during_wipe = "mkdir member wiped-1; mv meta.properties wiped-1";
+    for script in ["true", killed_during_wipe] {
+        let mut members = stored_member(VERSION_2);
+        members.shell(&format!("cd m0.etcd; touch notes; mv member ..; {script}"));
+        let restore = members.run("restore file --data-dir m0.etcd");
+        assert_has(&restore.unwrap_err(), "not empty");
+        members.start(0);
+        members.wait_for_log(0, "wiped-1");
+        members.session(0).run(IS_EMPTY);
+        assert!(data(&members, "notes").exists());
+
+        // `wiped-1` is a complete data directory once the placeholder is moved back into it.
+        members.kill(0);
+        members.shell("mv member m0.etcd/wiped-1");
+        members.flags = "--data-dir m0.etcd/wiped-1".to_owned();
+        members.start(0);
+        members.session(0).run(HAS_STORED_KEYS);
+    }
+}
+
+#[test]
+fn placeholder_that_is_foreign_or_older_than_the_data_is_refused() {
+    for (field, value) in [("random", 1), ("starts", 1_000)] {
+        let members = stored_member(VERSION_2);
+        let path = data(&members, "first-flags.json");
+        let mut flags: serde_json::Value =
+            serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        flags["member_folder"][field] = value.into();
+        fs::write(path, flags.to_string()).unwrap();
+        let refusal = members.run(&members.words(0)).unwrap_err();
+        assert_has(&refusal, "is an older copy or from another data directory");
+        assert!(data(&members, "meta.properties").exists());
+    }
+}
+
+#[test]
+fn placeholder_without_data_is_refused() {
+    let members = stored_member(VERSION_2);
+    members.shell("mkdir new; mv m0.etcd/member new");
+    let refusal = members.run(&format!("{} --data-dir new", members.words(0)));
+    assert_has(&refusal.unwrap_err(), "holds no data itself");
+}
+
+#[test]
+fn directory_whose_placeholder_was_never_recorded_loses_no_data() {
+    for script in ["true", "mv member member.unfinished"] {
+        let mut members = stored_member(VERSION_2);
+        members.shell(&format!(
+            "cd m0.etcd; sed -i s/member_folder/unknown/ first-flags.json; {script}"
+        ));
+        members.start(0);
+        members.session(0).run(HAS_STORED_KEYS);
+    }
+}
+
+#[test]
+fn state_version_rises_without_a_restart() {
+    let members = stored_member(VERSION_2).started();
+    let upgrade = format!("upgrade --endpoint {}", members.url(0));
+    assert_has(&members.run(&upgrade).unwrap(), "has version 2");
+    assert_has(
+        &members.run(&(upgrade + " --to 3")).unwrap(),
+        "has version 3",
+    );
+    members.wait_for_count(0, "quorate_etcd_state_version", 3);
+}
+
+#[test]
+fn backup_at_state_version_1_has_the_format_of_etcd() {
+    let members = stored_member(VERSION_1).started();
+    let parts =
+        (members.session(0)).download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {});
+    let bytes = Vec::from_iter(parts.unwrap().into_iter().flat_map(|part| part.blob));
+    let bbolt_magic = 0xED0C_DAED_u32.to_le_bytes();
+    assert_eq!(bytes[16..20], bbolt_magic);
+
+    let mut restored = Members::new(1, "");
+    fs::write(restored.path("backup"), bytes).unwrap();
+    restored.run("restore backup --data-dir m0.etcd").unwrap();
+    restored.start(0);
+    restored.session(0).run(HAS_STORED_KEYS);
+}
+
+#[test]
+fn members_join_a_cluster_at_state_version_1_and_recover_it_from_copies() {
+    let mut members = stored_member(VERSION_1).started();
+    members.count = 3;
+    members.flags = "--initial-cluster-state=existing".to_owned();
+    for member in 1..3 {
+        members.start(member);
+        members.session(member).run(HAS_STORED_KEYS);
+    }
+    members.reassign(&[0, 1, 2]);
+    (0..3).for_each(|member| members.wait_for_health(member));
+    (0..3).for_each(|member| members.stop(member));
+
+    members.shell("rm m?.etcd/member-mark.json");
+    (0..3).for_each(|member| members.start(member));
+    (0..3).for_each(|member| members.session(member).run(HAS_STORED_KEYS));
+    members.wait_for_count(0, "quorate_etcd_state_version", 2);
+}
+
+#[test]
+fn etcd_refuses_a_data_directory_without_modifying_it() {
     let mut members = Members::new(1, "").started();
     members.stop(0);
     let list = "find m0.etcd -type d -print -o -printf '%p %s %T@\\n' | sort";
     let before = members.shell(list);
-    for (program, cause) in [
-        (built("server"), "is a directory"),
-        (last_release(), "stays untouched"),
-    ] {
-        members.program = program;
-        let refusal = output(&mut members.command(&members.program, &members.words(0)));
-        assert_has(&refusal.unwrap_err(), cause);
-        assert_eq!(members.shell(list), before);
-    }
+    members.program = built("server");
+    let refusal = output(&mut members.command(&members.program, &members.words(0)));
+    assert_has(&refusal.unwrap_err(), "is a directory");
+    assert_eq!(members.shell(list), before);
 }
