@@ -1,11 +1,11 @@
 //! Maps etcd's separate PEM files to the engine's loader, reload schedule and verifier.
 
 use quorate_engine::CertificateRules;
+use quorate_engine::internal::decode_pem;
 use quorate_engine::internal::tls_parts::{
     FileReader, ReloadSchedule, certified_key, expiry_warnings, parse_certificates_lenient,
     parse_private_key, server_chain_verifier,
 };
-use quorate_properties::decode_pem;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};

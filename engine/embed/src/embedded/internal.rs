@@ -10,6 +10,7 @@ pub use super::start_error::{StartError, StartErrorCause};
 pub use peer_exchange::PeerExchange;
 pub use quorate_observe::admin::exposition;
 pub use quorate_observe::version::BUILD_KIND_SUFFIX;
+pub use quorate_properties::{decode_pem, decode_text, with_lf_line_endings};
 pub use quorate_ring::run_as_batch_thread;
 pub use quorate_runtime::durable::DurableProgress;
 pub use quorate_runtime::own_problem::LocalProblemReporter;

@@ -1,6 +1,6 @@
 //! Parses the first document of a YAML file in bounded time, compatibly with Go's YAML library.
 
-use quorate_properties::{decode_text, with_lf_line_endings};
+use quorate_engine::internal::{decode_text, with_lf_line_endings};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::str::Chars;

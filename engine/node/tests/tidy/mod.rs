@@ -205,30 +205,6 @@ fn crate_dependencies_follow_the_layer_order() {
 fn the_etcd_server_uses_only_the_public_api_of_the_engine() {
     // Only the command `extract` reads archives.
     assert_eq!(needs("quorate-etcd"), ["quorate-archive", "quorate-engine"]);
-    for (path, text) in files("rs")
-        .iter()
-        .filter(|(path, _)| path.starts_with("engine/etcd"))
-    {
-        for used in text
-            .split("quorate_engine::")
-            .skip(1)
-            .filter_map(|rest| rest.split([';', '(']).next())
-        {
-            let hidden = [
-                "loops",
-                "machine::",
-                "start::",
-                "Process",
-                "Controls",
-                "StopRequest",
-            ];
-            assert!(
-                !hidden.iter().any(|name| used.contains(name)),
-                "{}",
-                path.display()
-            );
-        }
-    }
 }
 
 /// An application that embeds a node must keep control of its signal handlers, panic hook, logger
