@@ -263,8 +263,8 @@ impl Report<'_> {
         format!("{subdirectory}/{}-{what}.{extension}", self.page_name())
     }
 
-    /// Moves the attachments that lie next to the page, where earlier releases and the `kubernetes`
-    /// command write them. An attachment that is already in its subdirectory is never replaced.
+    /// Moves the attachments that lie next to the page, where the `kubernetes` command writes them.
+    /// An attachment that is already in its subdirectory is never replaced.
     fn move_attachments_to_subdirectories(&self) -> Outcome<()> {
         for file in fs::read_dir(self.out_dir())?.flatten() {
             let name = file.file_name().to_string_lossy().into_owned();

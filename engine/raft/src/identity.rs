@@ -75,7 +75,7 @@ pub fn new_process_start_id(disk: u32, random: u64) -> u64 {
 }
 
 /// Returns whether a [start id](crate#start-id) contains a disk identifier. A Kafka node has the id
-/// 0, and a directory of release 0.2.0 has stored fully random ids.
+/// 0, and an old directory may have stored fully random ids.
 pub(crate) fn contains_disk_id(start: u64) -> bool {
     start >> 48 == HAS_DISK_ID_MARKER
 }

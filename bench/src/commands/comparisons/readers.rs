@@ -6,7 +6,7 @@
 mod block;
 pub(crate) mod figures;
 
-use super::contenders::{Contenders, System};
+use super::contenders::Contenders;
 use crate::commands::at_least_one;
 use crate::measure::machine::raise_open_files_limit;
 use crate::measure::sweep::{RunOrder, parse_seconds, run_sequence};
@@ -15,8 +15,7 @@ use figures::Case;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// The cases. Default: all. A ratio also needs its case without readers. The baseline skips
-    /// `replicas`
+    /// The cases. Default: all. A ratio also needs its case without readers
     #[arg(long, value_delimiter = ',')]
     cases: Vec<Case>,
     /// Number of blocks of each system in each case
@@ -46,10 +45,8 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    fn includes_case(&self, system: System, case: Case) -> bool {
-        // The replicas of release 0.7.0 serve no readers.
-        (system, case) != (System::Baseline, Case::Replicas)
-            && (self.cases.is_empty() || self.cases.contains(&case))
+    fn includes_case(&self, case: Case) -> bool {
+        self.cases.is_empty() || self.cases.contains(&case)
     }
 }
 
@@ -62,7 +59,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut turns = Vec::new();
     for (system, nodes) in &systems {
         let cases = Case::ALL.into_iter();
-        let cases = cases.filter(|case| arguments.includes_case(*system, *case));
+        let cases = cases.filter(|case| arguments.includes_case(*case));
         turns.extend(cases.map(|case| (*system, nodes, case)));
     }
     let mut blocks = Vec::new();

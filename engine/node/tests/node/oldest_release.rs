@@ -12,14 +12,18 @@ use quorate_testbed::Voters;
 use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerProcess};
 use quorate_wire::apis::api_versions_response;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
+use quorate_wire::describe_quorum::DescribeQuorumRequest;
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quorate_wire::vote::{VotePartitionResponse, VoteRequest, VoteResponse, VoteTopicResponse};
-use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, NodeStamp};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, NodeStamp, Uuid};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
 /// The words by which a refusal names its cause and the two ways out.
 const REFUSAL: [&str; 3] = ["before 0.8.0", "roll all nodes to 0.8.0", "stop all nodes"];
+
+/// The id of Kafka's metadata topic, which is the default.
+const TOPIC_ID: Uuid = Uuid(1_u128.to_be_bytes());
 
 /// The software that the other node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +97,7 @@ fn fetch_as(software: Software, id: NodeId, voter: &Voters) -> TestResult<ErrorC
         replica_id: id,
         max_bytes: 1_000,
         topics: vec![FetchTopic {
-            topic: TOPIC.to_owned(),
+            topic_id: TOPIC_ID,
             partitions: vec![partition],
             ..FetchTopic::default()
         }],
@@ -102,7 +106,7 @@ fn fetch_as(software: Software, id: NodeId, voter: &Voters) -> TestResult<ErrorC
     };
     let mut observer = Stranger::try_connect(&voter.peer_address(1))?;
     observer.ask(3, &software.handshake_request(id).into())?;
-    Ok(refusal_of(&observer.ask(12, &fetch.into())?))
+    Ok(refusal_of(&observer.ask(13, &fetch.into())?))
 }
 
 #[test]
@@ -222,12 +226,14 @@ fn vote_of_a_node_before_0_8_0_does_not_count_and_the_candidate_says_why() -> Te
     for software in [Software::Quorate02, Software::Quorate07] {
         let (mut old, voters) = ImitatedVoter::beside_real_voter(software)?;
         old.serve_until("the refusal", |_| voters.log(1).contains(REFUSAL[0]));
-        let described = voters.describe(1).ok_or("no response")?;
-        assert_eq!(
-            (described.leader_id, described.leader_epoch),
-            (-1, Epoch(0))
-        );
-        let message = described.error_message.unwrap_or_default();
+        let mut client = Stranger::try_connect(&voters.address(1))?;
+        let response = client.ask(2, &DescribeQuorumRequest::for_topic(TOPIC).into())?;
+        let ApiResponse::DescribeQuorum(response) = response else {
+            panic!("{response:?}")
+        };
+        let quorum = &response.topics[0].partitions[0];
+        assert_eq!((quorum.leader_id, quorum.leader_epoch), (-1, Epoch(0)));
+        let message = quorum.error_message.as_deref().unwrap_or_default();
         for words in REFUSAL {
             assert!(message.contains(words), "{software:?}: {message}");
         }

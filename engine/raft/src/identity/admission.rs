@@ -411,8 +411,8 @@ impl Raft {
 
     /// Returns whether to ignore a vote because the voter's log is empty.
     ///
-    /// A directory that Kafka or release 0.2.0 has created may not know the other voters' disks.
-    /// Its quorum is not new, so an empty voter was probably wiped. A quorum of two is safe,
+    /// A node whose directory comes from Kafka or release 0.2.0 may not know the other voters'
+    /// disks. Its quorum is not new, so an empty voter was probably wiped. A quorum of two is safe,
     /// because each voter has all committed records.
     fn is_vote_of_empty_log_unsafe(&self, stamp: Option<&SenderMetadata>) -> bool {
         stamp.is_some_and(|stamp| stamp.has_empty_log())

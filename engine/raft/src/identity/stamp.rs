@@ -495,7 +495,8 @@ impl Raft {
             PeerRejectionReason::Outgrown => {
                 "a voter that was added after this directory was copied"
             }
-            PeerRejectionReason::UnsupportedRelease => "a process of a release before 0.8.0",
+            // This is no conflict between logs, and its problem says what to do.
+            PeerRejectionReason::UnsupportedRelease => return,
             PeerRejectionReason::UnreadableLog { .. } => {
                 "a process whose release cannot read the log"
             }

@@ -13,7 +13,7 @@ const FAR_LEADER: RoundTrips = [100, 100, 0];
 struct MeasuredLoad {
     load: Load,
     round_trips: RoundTrips,
-    /// The voters that respond to probes. The others run an older release.
+    /// The voters that respond to probes. The others are Kafka nodes.
     reporting_voters: &'static [NodeId],
     demoted_voter: Option<NodeId>,
     /// The probes in flight, with the times of their responses.

@@ -17,7 +17,7 @@ impl World {
             return;
         };
         if self.nodes[leader].emulated_log_version == Some(LOG_VERSION_STATIC_VOTERS) {
-            // This release does not support these requests.
+            // A release with only static voters does not support these requests.
             return;
         }
         let running = self.nodes[leader].running_state.as_mut().expect("it leads");

@@ -1,13 +1,13 @@
 //! Drives the workers of `fleet.rs`, and reports their requests to `checkers/expiry.rs`.
 //!
 //! A few workers compete for a few keys. They write them with and without a TTL, renew them,
-//! overwrite and delete them, and fall silent. They also take over keys as a client of 0.7.0 does,
-//! which reads a value's age and then writes with a condition on its offset. The TTLs are about as
-//! long as the time between two renewals, so renewals often race with expiries.
+//! overwrite and delete them, and fall silent. They also take over keys as a client without expiry
+//! does, which reads a value's age and then writes with a condition on its offset. The TTLs are
+//! about as long as the time between two renewals, so renewals often race with expiries.
 //!
 //! A worker does not wait for its responses, and prefers a deposed leader for as long as that
 //! claims to lead. Expiry is turned on during the run. Before that, TTL headers are refused, or are
-//! stored unchecked as a leader of 0.7.0 would store them.
+//! stored unchecked like those in a log of release 0.7.0.
 
 use crate::checkers::expiry::{Cause, EXPIRY_DELAY_MAX, KeyChange, Lifetime, Value, WorkerKey};
 use crate::checkers::{Entry, Violation};

@@ -32,8 +32,8 @@ message! {
         /// The sender's state machine version and the hashes of its recently saved states. Only
         /// included periodically.
         states: Vec<NodeState> [0 +];
-        /// The offset up to which (exclusive) the sender's state machine has applied the log.
-        /// Release 0.3 does not send this field.
+        /// The offset up to which (exclusive) the sender's state machine has applied the log. It is
+        /// -1 in a request that only carries a task.
         applied: Offset [0 +] [tag 0] [default Offset(-1)];
         /// The age in milliseconds of the oldest work queued for the sender's state machine.
         lag_ms: i32 [0 +] [tag 1];

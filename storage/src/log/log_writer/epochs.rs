@@ -56,9 +56,9 @@ impl Epochs {
         self.is_checkpoint_stale |= self.epoch_starts.len() < known;
     }
 
-    /// Keeps only the epochs of the records in `start..end`.
-    pub(super) fn retain_offset_range(&mut self, start: Offset, end: Offset, must_rewrite: bool) {
+    /// Keeps only the epochs of the records in `start..end`. The checkpoint file needs no rewrite,
+    /// because recovery ignores its obsolete entries.
+    pub(super) fn retain_offset_range(&mut self, start: Offset, end: Offset) {
         self.epoch_starts = epochs_from(&self.epoch_starts, start, end);
-        self.is_checkpoint_stale |= must_rewrite;
     }
 }

@@ -44,13 +44,8 @@ impl<D: Disk> LogWriter<D> {
         self.unsealed_segment
             .take_if(|segment| segment.indexes.base_offset < start.offset);
 
-        // Recovery ignores obsolete checkpoint entries. Release 0.1 does not, and nothing keeps it
-        // from opening a log with static voters, so rewrite the file in that case.
-        self.epochs.retain_offset_range(
-            start.offset,
-            self.appended_end.offset,
-            !self.stores_voter_set,
-        );
+        self.epochs
+            .retain_offset_range(start.offset, self.appended_end.offset);
         self.log_start = start;
     }
 

@@ -5,7 +5,6 @@
 
 use crate::clients::leader::{self, Leader};
 use crate::measure::Outcome;
-use quorate_client::UnsupportedVersion;
 use quorate_net::blocking_client::BlockingClient;
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_configs::{
@@ -13,7 +12,6 @@ use quorate_wire::describe_configs::{
 };
 use quorate_wire::describe_log_dirs::DescribeLogDirsRequest;
 use std::collections::BTreeMap;
-use std::io;
 
 /// The share of a limit that a load may reach. The rest is left for other writers.
 const USABLE_LIMIT_FRACTION: f64 = 0.9;
@@ -30,14 +28,7 @@ impl Headroom {
     pub(super) fn read(leader: &Leader) -> Outcome<Option<Self>> {
         let mut client = leader::connect(&leader.address, &leader.security)?;
         let topic = &leader.topic.name;
-        let mut settings = match read_settings(&mut client, NODE_RESOURCE, &leader.id.to_string()) {
-            // The release that lacks this API has no retention, so a load deletes nothing there.
-            Err(error) if error.downcast_ref().is_some_and(is_unsupported_api) => {
-                eprintln!("The server is too old to report log.max.bytes, so it is not checked.");
-                return Ok(None);
-            }
-            settings => settings?,
-        };
+        let mut settings = read_settings(&mut client, NODE_RESOURCE, &leader.id.to_string())?;
         settings.extend(read_settings(&mut client, TOPIC_RESOURCE, topic)?);
         let policy = settings.get("cleanup.policy");
         let deletes = policy.is_some_and(|policy| policy.contains("delete"));
@@ -97,11 +88,6 @@ fn read_settings(
     Ok(settings
         .filter_map(|one| Some((one.name, one.value?)))
         .collect())
-}
-
-fn is_unsupported_api(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-    matches!(cause, Some(UnsupportedVersion::Api { .. }))
 }
 
 fn read_log_size(client: &mut BlockingClient, topic: &str) -> Outcome<i64> {

@@ -1,6 +1,5 @@
 //! Tests of the load generator against a mock server.
 
-use super::limits::Headroom;
 use crate::clients::leader::Leader;
 use crate::clients::load;
 use crate::measure::Plan;
@@ -10,7 +9,7 @@ use crate::systems::echo::server::produce_response;
 use quorate_net::connection::{Connection, Limits};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::apis::api_versions_response;
-use quorate_wire::{ApiKey, ApiRequest, ListenerKind};
+use quorate_wire::{ApiRequest, ListenerKind};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -53,12 +52,7 @@ fn serve(mut stream: TcpStream, count: &AtomicI64, answer: ResponseFn) {
                 }
                 ApiRequest::ApiVersions(request) => {
                     let version = inbound.header.api_version;
-                    let mut offer = api_versions_response(ListenerKind::Client, version, &request);
-                    // The first release does not offer this API either.
-                    offer
-                        .api_keys
-                        .retain(|api| api.api_key != ApiKey::DescribeConfigs as i16);
-                    offer.into()
+                    api_versions_response(ListenerKind::Client, version, &request).into()
                 }
                 other => panic!("{other:?}"),
             };
@@ -228,12 +222,6 @@ fn a_closed_loop_ends_when_its_budget_runs_out() {
     };
     assert_eq!(load::run(&leader, &plan).unwrap().count(), 10);
     assert!(plan.budget.is_exhausted());
-}
-
-#[test]
-fn server_of_the_first_release_is_measured_without_a_check_of_its_limits() {
-    let leader = start_server(|count| (ErrorCode::NONE, Offset(count)));
-    assert!(Headroom::read(&leader).unwrap().is_none());
 }
 
 #[test]
