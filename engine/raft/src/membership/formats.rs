@@ -167,10 +167,9 @@ impl Raft {
         out: &mut Outputs,
     ) -> Result<(), Vec<NodeId>> {
         let number = log_version_number(version);
-        assert!(
-            number <= self.log_versions.readable_version,
-            "log version {version}"
-        );
+        if number > self.log_versions.readable_version {
+            return Err([self.local_id()].to_vec());
+        }
         let State::Leader(leader) = &self.state else {
             unreachable!("only a leader switches formats");
         };

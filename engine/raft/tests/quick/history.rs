@@ -185,7 +185,7 @@ fn requests_of_an_unsupported_release_change_nothing_until_it_is_upgraded() {
     );
 
     assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
-    assert_eq!(leader.raft.rejected_peers(), []);
+    assert!(leader.raft.acknowledged_by(2).is_some());
 }
 
 #[test]
