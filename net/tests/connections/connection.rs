@@ -3,17 +3,18 @@
 
 use bytes::Bytes;
 use quorate_net::{Connection, ConnectionError, Inbound, Limits, Slot};
-use quorate_raft::ErrorCode;
+use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use quorate_wire::apis::api_versions_response;
 use quorate_wire::fetch::{FetchRequest, FetchResponse};
 use quorate_wire::frame::{FrameError, write_frame};
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopic};
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_wire::renewal::{RenewalBatch, RenewalRequest, RenewedKey};
 use quorate_wire::vote::VoteRequest;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, QUORATE_PEER_FEATURE, Reader,
-    RequestHeader, ResponseHeader, Writer,
+    RequestHeader, ResponseHeader, TunneledApi, Writer,
 };
 
 const METADATA_VERSION: i16 = 12;
@@ -547,4 +548,36 @@ fn large_frame_for_an_api_without_records_is_rejected_before_buffering() {
             "{api} of {length} bytes: {taken:?}"
         );
     }
+}
+
+/// The keys of a renewal are no record batch, whatever they have where a producer ID would be.
+#[test]
+fn oversized_renewal_is_refused_and_never_passed_on_as_an_append() {
+    let key = RenewedKey {
+        key: vec![0; 4_000].into(),
+        offset: Offset(7),
+    };
+    let batch = RenewalBatch {
+        linger_ms: 0,
+        keys: vec![key],
+    };
+    let renewal = ApiRequest::Renewal(RenewalRequest {
+        batch: Some(batch),
+        ..Default::default()
+    });
+    let limits = Limits {
+        frame_bytes_max: 2_000,
+        ..Limits::default()
+    };
+    let mut connection = Connection::new(ListenerKind::Client, limits);
+    connection.received(&request_frame(&renewal, 13, 1));
+    assert!(connection.next_request().unwrap().is_none());
+    let output = Bytes::from(connection.take_output().expect("a response")).slice(4..);
+    let mut reader = Reader::new(&output);
+    ResponseHeader::decode(ApiKey::Produce, 13, &mut reader).unwrap();
+    let Ok(ApiResponse::Renewal(response)) = TunneledApi::Renewal.decode_response(13, &mut reader)
+    else {
+        panic!("{output:?}");
+    };
+    assert_eq!(response.error_code, ErrorCode::MESSAGE_TOO_LARGE);
 }

@@ -283,6 +283,10 @@ fn every_client_gets_the_supported_api_versions() -> TestResult {
             // A node without users does not advertise DescribeClientQuotas.
             assert_eq!(answer.api_keys.len(), kind.apis().len() - 1);
         }
+        // DescribeClientQuotas is served even where it is not advertised.
+        let quotas = client.ask(0, &ApiRequest::empty(ApiKey::DescribeClientQuotas));
+        let no_quotas = ApiResponse::empty(ApiKey::DescribeClientQuotas);
+        assert_eq!(quotas.expect("an answer"), no_quotas);
         // An unsupported version gets a v0 response, and the connection stays open.
         for version in [6, 99, -1, i16::MAX, i16::MIN] {
             client.send(&frame(ApiKey::ApiVersions.code(), version, &[1, 1, 0]));

@@ -95,6 +95,8 @@ impl PendingRequests for Renewals {
 }
 
 impl Renewals {
+    /// Renews the keys of `request` at once, and holds the response back until a confirmation round
+    /// has shown that this node still leads. An error is sent immediately.
     #[inline(never)]
     pub(super) fn handle_renewal(
         &mut self,
@@ -115,19 +117,18 @@ impl Renewals {
             renewal.response.refused_keys = renew_keys(cx, &batch)?;
             Ok(batch.linger_ms)
         });
-        let linger_ms = match renewed {
-            Ok(_)
-                if cx
-                    .replica
-                    .raft()
-                    .has_planted_bug(Mutant::DeposedLeaderRenews) =>
-            {
-                return cx.responses.push(renewal.into_answer(None));
-            }
-            // A sole voter's round costs nothing.
-            Ok(_) if cx.replica.raft().voters().len() == 1 => 0,
-            Ok(linger_ms) => linger_ms.min(RENEWAL_LINGER_MS_MAX),
+        let asked_linger_ms = match renewed {
+            Ok(linger_ms) => linger_ms,
             Err(error) => return cx.responses.push(renewal.into_answer(Some(error))),
+        };
+        let raft = cx.replica.raft();
+        if raft.has_planted_bug(Mutant::DeposedLeaderRenews) {
+            return cx.responses.push(renewal.into_answer(None));
+        }
+        // A sole voter's round costs nothing, so it does not wait for others to share it.
+        let linger_ms = match raft.voters().len() {
+            1 => 0,
+            _ => asked_linger_ms.min(RENEWAL_LINGER_MS_MAX),
         };
         self.lingering.push(renewal);
         let due_at = cx.now.instant.plus_ms(linger_ms.into());

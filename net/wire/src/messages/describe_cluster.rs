@@ -1,5 +1,7 @@
 //! DescribeCluster (api key 60): nodes and controller; how clients of a controller listener find
 //! the leader (KIP-919).
+//!
+//! These structs gain fields with the protocol, so end their patterns and literals with `..`.
 
 use crate::LeaderEndpoint;
 use crate::codec::message::message;

@@ -1,4 +1,6 @@
 //! DescribeQuorum (api key 55): reports the replication progress of voters and observers (KIP-595).
+//!
+//! These structs gain fields with the protocol, so end their patterns and literals with `..`.
 
 use crate::codec::message::message;
 use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
