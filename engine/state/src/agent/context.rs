@@ -9,7 +9,6 @@ use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, Forward, Lane, Reply};
 use quorate_replica::replica::Replica;
 use quorate_wire::apis::refusals::with_error;
-use quorate_wire::ask_state::UNKNOWN_SENDER_MESSAGE;
 use quorate_wire::propose::ProposeRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::sync::atomic::Ordering;
@@ -22,6 +21,8 @@ pub(super) const MAJORITY_WAIT_TIMEOUT_MS: u64 = 2_000;
 /// The default delay before a retry.
 pub(super) const RETRY_DELAY_MS: u64 = 10;
 pub(super) const NOT_LEADER_MESSAGE: &str = "the node that received the request is not the leader";
+const UNKNOWN_SENDER_MESSAGE: &str =
+    "this node does not fetch from the leader, or the leader refuses it";
 pub(super) const NO_MAJORITY_MESSAGE: &str = "the leader cannot reach a majority of the voters";
 
 /// The node's configured limits that the agent must respect.

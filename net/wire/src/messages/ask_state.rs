@@ -7,10 +7,6 @@ use quorate_types::{Epoch, ErrorCode};
 
 /// The `node_id` sent by an application whose node has not started yet.
 pub const NO_NODE_ID: i32 = -1;
-/// The error message that the leader returns when it does not accept the sender as one of its
-/// replicas. Release 0.3 also returns this message if the sender's ID is [`NO_NODE_ID`].
-pub const UNKNOWN_SENDER_MESSAGE: &str =
-    "this node does not fetch from the leader, or the leader refuses it";
 
 message! {
     /// A query for the leader's state machine, served after a majority has confirmed the
