@@ -35,7 +35,8 @@ impl World {
         // The log version that the quorum begins with is known only after the first commit.
         let has_commit = (self.nodes[node].running_state.as_ref())
             .is_some_and(|running| running.member.replica.raft().known_committed_offset().0 > 0);
-        if !has_commit || !self.nodes_without_stray_process().iter().all(is_usual) {
+        let is_ready = has_commit && self.nodes[node].is_up();
+        if !is_ready || !self.nodes_without_stray_process().iter().all(is_usual) {
             return false;
         }
         let version = if self.has_dynamic_voters() {
