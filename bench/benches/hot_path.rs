@@ -8,9 +8,9 @@
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use quorate_format::{BatchBuilder, NewRecord, batches, check_produced, crc32c, stamp};
 use quorate_raft::{
-    Config, DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, FetchRequest, Instant,
-    LeaderInfo, LogState, NodeId, Offset, Output, Outputs, Raft, ReplicaKey, Request, RequestToken,
-    Response, Role, VoteResponse, Voter, VoterSet,
+    Config, DirectoryId, Endpoint, Epoch, ErrorCode, FetchRequest, Instant, Introduction,
+    LeaderInfo, NodeId, Offset, Output, Outputs, Raft, ReplicaKey, Request, RequestToken, Response,
+    Role, StartOptions, StoredState, VoteResponse, Voter, VoterSet,
 };
 use std::hint::black_box;
 
@@ -122,12 +122,19 @@ fn config() -> Config {
     }
 }
 
+const FOLLOWER: ReplicaKey = ReplicaKey {
+    id: 2,
+    directory_id: DirectoryId([2; 16]),
+};
+
 /// The Raft leader of a three-voter quorum, with a simulated clock and its latest outputs.
 struct Leader {
     raft: Raft,
     now: Instant,
     out: Outputs,
     token: u64,
+    /// The identity of the follower that fetches.
+    follower: Introduction,
 }
 
 impl Leader {
@@ -135,10 +142,18 @@ impl Leader {
     /// write.
     fn elected() -> Leader {
         let (now, mut out) = (Instant::default(), Outputs::new());
-        let (election, log) = (ElectionState::default(), LogState::default());
-        let raft = Raft::new(config(), election, log, now, &mut out);
+        let config = config();
+        let options = StartOptions::new(Introduction::new(&config, 1), 1);
+        let stored = StoredState::default();
+        let raft = Raft::open(config, stored, options, |_| true, now, &mut out);
+        let follower = Introduction {
+            replica: FOLLOWER,
+            endpoint: raft.voter_address(FOLLOWER.id).expect("a voter").clone(),
+            ..raft.introduction().clone()
+        };
         let mut leader = Leader {
             raft,
+            follower,
             now,
             out,
             token: 0,
@@ -179,7 +194,8 @@ impl Leader {
                     leader,
                     granted: true,
                 };
-                raft.on_response(*now, to.id, id, &Response::Vote(granted), &[], out);
+                let (stamp, response) = (Some(raft.sender_metadata()), Response::Vote(granted));
+                raft.on_peer_response(*now, (to.id, id), stamp, &response, &[], Vec::new(), out);
             }
             _ => (),
         }
@@ -195,10 +211,7 @@ impl Leader {
         raft.on_flushed(*now, raft.generation(), raft.log_end_offset(), out);
         self.token += 1;
         let fetch = Request::Fetch(FetchRequest {
-            replica: ReplicaKey {
-                id: 2,
-                directory_id: DirectoryId([2; 16]),
-            },
+            replica: FOLLOWER,
             current_leader_epoch: raft.epoch(),
             fetch_offset: raft.log_end_offset(),
             last_fetched_epoch: raft.epoch(),
@@ -211,8 +224,12 @@ impl Leader {
             trouble: quorate_raft::DiskTrouble::default(),
             connection: 0,
         });
-        raft.on_request(*now, RequestToken(self.token), &fetch, out);
+        let (token, stamp) = (RequestToken(self.token), Some(raft.sender_metadata()));
+        raft.on_peer_request(*now, token, Some(&self.follower), stamp, &fetch, out);
         raft.finish_turn(*now, out);
+        if raft.next_history_write(*now).is_some() {
+            raft.on_history_written(*now, true);
+        }
         raft.high_watermark().unwrap_or_default()
     }
 }

@@ -14,8 +14,9 @@ use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::{self, FromWire, Identity};
 use quorate_net::{Connection, Limits, Slot};
 use quorate_raft::{
-    DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, Instant, LogState, Outputs, Peer, Raft,
-    ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Role, Voter, VoterSet,
+    DirectoryId, Endpoint, Epoch, ErrorCode, Instant, Introduction, Outputs, Peer, Raft,
+    ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Role, SenderMetadata,
+    StartOptions, StoredState, Voter, VoterSet,
 };
 use quorate_replica::client_service::{
     BatchRules, ClientService, Lane, ProducerIds, Reply, ServiceOptions,
@@ -89,6 +90,8 @@ pub fn flood_with_requests(
 /// A job that a real node would run on a background thread.
 enum BackgroundTask {
     Persist(quorate_raft::ElectionSeq),
+    StoreHolders(u64),
+    StoreHistory,
     Read(quorate_replica::replica::ReadId, quorate_storage::ReadPlan),
     ReadSnapshot(
         quorate_replica::replica::ReadId,
@@ -158,14 +161,11 @@ impl Node {
         };
         let voters = VoterSet::new((1..=voters).map(voter).collect());
         let mut outputs = Outputs::new();
-        let state = LogState {
-            start_offset: log.log_start,
-            end_offset: log.log_end,
-            epochs: log.epochs,
-        };
+
         let config = raft_config(voters.clone());
-        let election = ElectionState::default();
-        let raft = Raft::new(config, election, state, now.instant, &mut outputs);
+        let options = StartOptions::new(Introduction::new(&config, 1), 1);
+        let stored = StoredState::default();
+        let raft = Raft::open(config, stored, options, |_| true, now.instant, &mut outputs);
         let identity = Arc::new(Identity {
             node_id: 1,
             directory_id: DirectoryId([1; 16]),
@@ -293,13 +293,22 @@ impl Node {
     }
 
     fn handle_request(&mut self, lane: Lane, origin: Origin, request: ApiRequest) {
+        let stamp = self.stamp_or_usual(raft_wire::request_compatibility_stamp(&request));
         let other = match lane {
             Lane::Controllers => match raft_wire::request_from_wire(&self.identity, request) {
                 FromWire::Raft(request) => {
                     let token = RequestToken(self.next_raft_request_token);
                     self.next_raft_request_token += 1;
                     self.pending_raft_requests.insert(token, origin);
-                    return self.member.replica.on_request(self.now, token, &request);
+                    let sender = self.peer_process(sender_of(&request));
+                    let replica = &mut self.member.replica;
+                    return replica.on_stamped_request(
+                        self.now,
+                        token,
+                        Some(&sender),
+                        stamp,
+                        &request,
+                    );
                 }
                 FromWire::Refused(response) => {
                     return self.respond(lane, origin, Reply::Response(response));
@@ -309,6 +318,23 @@ impl Node {
             _ => request,
         };
         self.member.on_client_request(self.now, lane, origin, other);
+    }
+
+    /// Returns the fuzzed stamp of a message, or else the stamp of a peer in the same quorum.
+    fn stamp_or_usual(&self, fuzzed: Option<SenderMetadata>) -> Option<SenderMetadata> {
+        fuzzed.or(Some(self.member.replica.raft().sender_metadata()))
+    }
+
+    /// Returns the identity that a peer announces. A missing directory id is made from the node id.
+    fn peer_process(&self, mut replica: ReplicaKey) -> Introduction {
+        if !replica.directory_id.is_defined() {
+            replica.directory_id = DirectoryId([replica.id as u8; 16]);
+        }
+        Introduction {
+            replica,
+            endpoint: endpoint(replica.id.rem_euclid(1000)),
+            ..self.member.replica.raft().introduction().clone()
+        }
     }
 
     /// Sends a reply, and asserts that any response can be encoded.
@@ -380,10 +406,15 @@ impl Node {
     }
 
     fn deliver_response(&mut self, from: &Peer, id: RequestId, answer: ApiResponse) {
+        let stamp = self.stamp_or_usual(raft_wire::response_compatibility_stamp(&answer));
+        let sender = self.peer_process(ReplicaKey::of(from.id));
         let replica = &mut self.member.replica;
         match raft_wire::response_from_wire(answer) {
             Some((response, records)) => {
-                replica.on_response(self.now, from.id, id, &response, &records);
+                if from.id >= 0 {
+                    replica.on_introduced(self.now, from.id, &sender);
+                }
+                replica.on_stamped_response(self.now, (from.id, id), stamp, &response, &records);
             }
             None => {
                 let failure = RequestFailure::Disconnected;
@@ -410,6 +441,15 @@ impl Node {
         self.member.finish_turn(self.now);
         while let Some(work) = self.member.next_work(self.now) {
             self.execute_work(work);
+        }
+        if self
+            .member
+            .replica
+            .next_history_file_write(self.now)
+            .is_some()
+        {
+            self.background_tasks
+                .push_back(BackgroundTask::StoreHistory);
         }
         self.member.replica.raft().check_invariants();
     }
@@ -451,7 +491,9 @@ impl Node {
             Work::Forward(forward) => self.member.on_forwarded(forward.id, None),
             Work::ReadFault(error) => panic!("{error}"),
             Work::Repair(..) => unreachable!("nothing is damaged"),
-            Work::StoreHolders(..) => unreachable!("this node has no identity"),
+            Work::StoreHolders(version, ..) => self
+                .background_tasks
+                .push_back(BackgroundTask::StoreHolders(version)),
             Work::Committed(_) | Work::Became(..) | Work::Conflict(..) => {}
         }
     }
@@ -464,6 +506,11 @@ impl Node {
                 let replica = &mut self.member.replica;
                 match task {
                     BackgroundTask::Persist(seq) => replica.on_election_persisted(self.now, seq),
+                    BackgroundTask::StoreHolders(version) => replica.on_holders_stored(version),
+                    BackgroundTask::StoreHistory => {
+                        let stored = self.member.on_history_file_written(self.now, Ok(()));
+                        stored.expect("a healthy disk");
+                    }
                     BackgroundTask::Read(id, plan) => replica.on_read(id, plan.run(&self.disk)),
                     BackgroundTask::ReadSnapshot(id, read) => {
                         replica.on_read(id, read.run(&self.disk))
@@ -493,6 +540,16 @@ impl Node {
             Io::Job(job) => self.writer.on_job_done(job.run()),
         };
         done.expect("a healthy disk")
+    }
+}
+
+fn sender_of(request: &Request) -> ReplicaKey {
+    match request {
+        Request::Vote(vote) => vote.replica,
+        Request::Fetch(fetch) => fetch.replica,
+        Request::FetchSnapshot(fetch) => fetch.replica,
+        Request::BeginQuorumEpoch(begin) => ReplicaKey::of(begin.leader_id),
+        Request::EndQuorumEpoch(end) => ReplicaKey::of(end.leader_id),
     }
 }
 

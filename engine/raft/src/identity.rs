@@ -27,8 +27,7 @@
 //! directory remain to be detected here.
 //!
 //! The input is the [`Introduction`] that a process sends once on each connection, in tagged fields
-//! of ApiVersions. Kafka nodes send none, so only their directory is known. The checks are inactive
-//! until [`Raft::identify`] is called.
+//! of ApiVersions. Kafka nodes send none, so only their directory is known.
 //!
 //! This module holds the state, and `admission` makes the decisions. `docs/identity.md` lists all
 //! guards in their order.
@@ -47,6 +46,7 @@ pub(crate) mod rollback;
 pub(crate) mod stamp;
 pub(crate) mod unlisted;
 
+use crate::config::Config;
 use crate::identity::stamp::SenderMetadata;
 use crate::message::Request;
 use crate::output::{Outputs, RequestToken};
@@ -98,6 +98,22 @@ pub struct Introduction {
     pub endpoint: Endpoint,
     /// The address of the process's client listener, if it has one.
     pub client_endpoint: Option<Endpoint>,
+}
+
+impl Introduction {
+    /// Describes a process with this configuration and [start id](crate#start-id) that has no
+    /// client listener.
+    #[must_use]
+    pub fn new(config: &Config, start: u64) -> Self {
+        let voters = config.voters.voters().iter();
+        Self {
+            replica: config.local,
+            start,
+            voters: voters.map(|voter| voter.key.id).collect(),
+            endpoint: config.local_endpoint.clone(),
+            client_endpoint: None,
+        }
+    }
 }
 
 /// Why a process is refused.
@@ -246,6 +262,25 @@ pub(crate) struct VoterProcessTable {
 }
 
 impl VoterProcessTable {
+    /// Creates an empty table, which [`Raft::load_voter_table`] fills.
+    pub(crate) fn new(own_identity: Introduction, now: Instant) -> Self {
+        Self {
+            has_lost_voter_table: false,
+            own_identity,
+            voter_processes: BTreeMap::new(),
+            version: 1,
+            stored_version: 1,
+            processes_at_peer_addresses: BTreeMap::new(),
+            last_vote_recipient: None,
+            confirmed_by_leader_at: None,
+            became_leader_at: now,
+            last_request_at: now,
+            refused_peers: Vec::new(),
+            suspected_clones: Vec::new(),
+            leader_epoch: Epoch(0),
+        }
+    }
+
     pub(crate) fn set_voter_process(
         &mut self,
         id: NodeId,
@@ -381,55 +416,37 @@ impl VoterProcessTable {
     }
 }
 
-/// Optional process identity checks. Without [`Raft::identify`], peers are identified by their ids
-/// alone, as in Kafka.
 impl Raft {
-    /// Enables process identity checks. Call this once, before the first message.
-    ///
-    /// `own` describes the local process, and `holders` is the last persisted result of
-    /// [`Raft::holders`].
-    pub fn identify(&mut self, now: Instant, own: Introduction, holders: &[Holder]) {
-        let is_other = |holder: &&Holder| {
-            holder.id != own.replica.id && self.voters().get(holder.id).is_some()
+    /// Fills the table at startup. `holders` is the last persisted result of [`Raft::holders`].
+    pub(crate) fn load_voter_table(&mut self, now: Instant, holders: &[Holder]) {
+        let local_id = self.local_id();
+        let has_history_id = self.history_id().id != 0;
+        let leader_epoch = match self.leader_id() {
+            Some(_) => self.epoch(),
+            None => self.log.last_epoch(),
         };
-        let voter_processes = holders.iter().filter(is_other).map(|holder| {
-            let voter_processes = VoterProcessEntry {
-                vacant_since_version: 1,
-                ..VoterProcessEntry::new(*holder, now)
-            };
-            (holder.id, voter_processes)
-        });
-        let voter_processes: BTreeMap<NodeId, VoterProcessEntry> = voter_processes.collect();
-        let is_former =
-            |one: &Holder| one.id != own.replica.id && !voter_processes.contains_key(&one.id);
-        let has_former_voters = holders.iter().any(is_former);
-        self.voter_process_table = Some(VoterProcessTable {
-            has_lost_voter_table: holders.is_empty() && self.history_id().id != 0,
-            voter_processes,
-            own_identity: own,
-            version: 1 + u64::from(has_former_voters),
-            stored_version: 1,
-            processes_at_peer_addresses: BTreeMap::new(),
-            last_vote_recipient: None,
-            confirmed_by_leader_at: None,
-            became_leader_at: now,
-            last_request_at: now,
-            refused_peers: Vec::new(),
-            suspected_clones: Vec::new(),
-            leader_epoch: self
-                .leader_id()
-                .map_or(self.log.last_epoch(), |_| self.epoch()),
-        });
+        let table = &mut self.voter_process_table;
+        table.has_lost_voter_table = holders.is_empty() && has_history_id;
+        table.leader_epoch = leader_epoch;
+        for holder in holders.iter().filter(|holder| holder.id != local_id) {
+            if self.voters.current().get(holder.id).is_some() {
+                let entry = VoterProcessEntry {
+                    vacant_since_version: 1,
+                    ..VoterProcessEntry::new(*holder, now)
+                };
+                table.voter_processes.insert(holder.id, entry);
+            } else {
+                // The entry of a former voter must disappear from the disk too.
+                table.version = table.stored_version + 1;
+            }
+        }
         self.clear_voter_table_if_observer();
-        self.start_discovery(now);
     }
 
-    /// Returns the identity of the local process, if [`Raft::identify`] was called.
+    /// Returns the identity of the local process.
     #[must_use]
-    pub fn introduction(&self) -> Option<&Introduction> {
-        self.voter_process_table
-            .as_ref()
-            .map(|identities| &identities.own_identity)
+    pub fn introduction(&self) -> &Introduction {
+        &self.voter_process_table.own_identity
     }
 
     /// Handles a request if its sender passes the identity checks, and otherwise responds with an
@@ -456,9 +473,7 @@ impl Raft {
             self.run_after_input(now, out);
             return;
         }
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.last_request_at = now;
-        }
+        self.voter_process_table.last_request_at = now;
         if let Some(sender) = sender {
             self.on_address_advertised(now, sender);
         }
@@ -481,14 +496,13 @@ impl Raft {
             self.check_responding_voter(now, peer, introduction, false, None);
         }
         self.record_probed_process_identity(peer, introduction);
-        if let Some(identities) = &mut self.voter_process_table {
-            let known = identities.processes_at_peer_addresses.get(&peer);
-            if known.is_none_or(|(known, _)| known != introduction) {
-                let responding = (introduction.clone(), has_other_voters);
-                identities
-                    .processes_at_peer_addresses
-                    .insert(peer, responding);
-            }
+        let identities = &mut self.voter_process_table;
+        let known = identities.processes_at_peer_addresses.get(&peer);
+        if known.is_none_or(|(known, _)| known != introduction) {
+            let responding = (introduction.clone(), has_other_voters);
+            identities
+                .processes_at_peer_addresses
+                .insert(peer, responding);
         }
     }
 
@@ -496,7 +510,6 @@ impl Raft {
     pub(crate) fn process_at_address(&self, peer: NodeId) -> Option<&Introduction> {
         let responding = self
             .voter_process_table
-            .as_ref()?
             .processes_at_peer_addresses
             .get(&peer);
         responding.map(|(process, _)| process)
@@ -504,8 +517,8 @@ impl Raft {
 
     /// Reports that `sender` closed its connection to this replica.
     pub fn on_sender_left(&mut self, now: Instant, sender: &Introduction) {
-        if let Some(identities) = &mut self.voter_process_table
-            && let Some(held) = identities.voter_processes.get_mut(&sender.replica.id)
+        let processes = &mut self.voter_process_table.voter_processes;
+        if let Some(held) = processes.get_mut(&sender.replica.id)
             && held.process.start == sender.start
         {
             held.disconnected_at = Some(now);
@@ -526,24 +539,20 @@ impl Raft {
     /// Whenever the version increases, persist the table and then call [`Raft::on_holders_stored`].
     #[must_use]
     pub fn holders_version(&self) -> u64 {
-        self.voter_process_table
-            .as_ref()
-            .map_or(0, |identities| identities.version)
+        self.voter_process_table.version
     }
 
     /// Returns the latest persisted version of [`Raft::holders`], the table of which process acts
     /// as each voter.
     #[must_use]
     pub fn stored_voter_table_version(&self) -> u64 {
-        let identities = self.voter_process_table.as_ref();
-        identities.map_or(0, |identities| identities.stored_version)
+        self.voter_process_table.stored_version
     }
 
     /// Returns the processes that are known to act as the other voters.
     #[must_use]
     pub fn holders(&self) -> Vec<Holder> {
-        let identities = self.voter_process_table.iter();
-        let held = identities.flat_map(|identities| identities.voter_processes.values());
+        let held = self.voter_process_table.voter_processes.values();
         held.map(|held| held.process).collect()
     }
 
@@ -554,9 +563,8 @@ impl Raft {
     /// table would make it refuse a legitimate peer.
     pub(crate) fn clear_voter_table_if_observer(&mut self) {
         let is_observer = self.has_voters_in_log() && !self.is_voter();
-        if let Some(identities) = self.voter_process_table.as_mut().filter(|_| is_observer)
-            && !identities.voter_processes.is_empty()
-        {
+        let identities = &mut self.voter_process_table;
+        if is_observer && !identities.voter_processes.is_empty() {
             identities.voter_processes.clear();
             identities.version += 1;
         }
@@ -565,21 +573,17 @@ impl Raft {
     /// Reports that the given version of [`Raft::holders`], the table of which process acts as each
     /// voter, is durable.
     pub fn on_holders_stored(&mut self, version: u64) {
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.stored_version = identities.stored_version.max(version);
-        }
+        let identities = &mut self.voter_process_table;
+        identities.stored_version = identities.stored_version.max(version);
     }
 
     /// Returns the refused processes, with the most recent last. A suspected copy of a data
     /// directory is included only once it has been refused for a fetch timeout, or is proven.
     pub fn refused_peers(&self) -> impl Iterator<Item = &RefusedPeer> {
-        let refused = self.voter_process_table.iter();
-        let refused = refused.flat_map(|identities| &identities.refused_peers);
+        let identities = &self.voter_process_table;
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        refused.filter(move |peer| {
-            let identities = self.voter_process_table.as_ref();
-            let proven_at =
-                identities.and_then(|all| all.clone_proven_at(peer.replica, peer.start));
+        identities.refused_peers.iter().filter(move |peer| {
+            let proven_at = identities.clone_proven_at(peer.replica, peer.start);
             peer.reason != RefusalReason::CopiedDirectory
                 || proven_at.is_some_and(|at| at <= peer.at)
                 || peer.at.ms_since(peer.since) >= fetch_timeout_ms

@@ -110,7 +110,6 @@ mod mutant;
 mod node_map;
 mod output;
 mod raft;
-mod released;
 mod replication;
 mod requests;
 mod responses;
@@ -157,7 +156,7 @@ pub use speed::{
         SpeedProbe, SpeedReport,
     },
 };
-pub use startup::StoredState;
+pub use startup::{StartOptions, StoredState};
 pub use transfer::HandOver;
 pub use transfer::slow_disk::SlowDisk;
 pub use transfer::trouble::{DiskTrouble, OffsetRange};

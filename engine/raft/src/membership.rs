@@ -707,27 +707,21 @@ impl Raft {
         // The next change needs a round of its own.
         leader.voter_change_liveness_checks.clear();
         // The process that fetched as an observer holds the id from now on.
-        if let Some(identities) = &mut self.voter_process_table {
-            for (id, progress) in leader.voters.iter() {
-                let directory_id = progress.key.directory_id;
-                let known = identities.voter_processes.get(id).map(|held| held.process);
-                let is_known = known.is_some_and(|known| {
-                    (known.directory_id, known.start) == (directory_id, progress.process_start_id)
-                });
-                if let Some(at) = progress
-                    .last_fetch
-                    .filter(|_| progress.process_start_id != 0)
-                {
-                    if !is_known {
-                        identities.set_voter_process(
-                            *id,
-                            at,
-                            directory_id,
-                            progress.process_start_id,
-                        );
-                    }
-                    identities.mark_voter_seen(*id, at, progress.endpoint.as_ref());
+        let identities = &mut self.voter_process_table;
+        for (id, progress) in leader.voters.iter() {
+            let directory_id = progress.key.directory_id;
+            let known = identities.voter_processes.get(id).map(|held| held.process);
+            let is_known = known.is_some_and(|known| {
+                (known.directory_id, known.start) == (directory_id, progress.process_start_id)
+            });
+            if let Some(at) = progress
+                .last_fetch
+                .filter(|_| progress.process_start_id != 0)
+            {
+                if !is_known {
+                    identities.set_voter_process(*id, at, directory_id, progress.process_start_id);
                 }
+                identities.mark_voter_seen(*id, at, progress.endpoint.as_ref());
             }
         }
         let successor = leader
@@ -748,15 +742,14 @@ impl Raft {
         self.unreachable_voters
             .retain(|id| voters.get(*id).is_some());
         self.leader_eligibility.retain_voters(voters);
-        if let Some(identities) = &mut self.voter_process_table {
-            let before = identities.voter_processes.len();
-            identities
-                .voter_processes
-                .retain(|id, _| voters.get(*id).is_some());
-            // Persist the removal, or the stale holder would apply after a restart if its id is
-            // added again.
-            identities.version += u64::from(identities.voter_processes.len() < before);
-        }
+        let identities = &mut self.voter_process_table;
+        let before = identities.voter_processes.len();
+        identities
+            .voter_processes
+            .retain(|id, _| voters.get(*id).is_some());
+        // Persist the removal, or the stale holder would apply after a restart if its id is
+        // added again.
+        identities.version += u64::from(identities.voter_processes.len() < before);
     }
 
     /// Appends a voters record if the verified address of this leader or another voter differs from

@@ -55,9 +55,6 @@ impl Raft {
             self.voters =
                 VoterSetHistory::new(self.config.local, self.config.voters.clone(), Vec::new());
         }
-        if self.has_planted_bug(Mutant::RollbackIgnored) {
-            self.rollback_guard = None;
-        }
     }
 
     /// Returns whether a test has planted `mutant`. This is never so in a production build.
@@ -80,10 +77,7 @@ impl Raft {
     /// `id`, and its connection is not known to be closed.
     #[must_use]
     pub fn is_connected_to(&self, id: NodeId, start: u64) -> bool {
-        let held = self
-            .voter_process_table
-            .as_ref()
-            .and_then(|known| known.voter_processes.get(&id));
+        let held = self.voter_process_table.voter_processes.get(&id);
         held.is_some_and(|held| held.process.start == start && held.disconnected_at.is_none())
     }
 

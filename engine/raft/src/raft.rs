@@ -149,15 +149,15 @@ pub struct Raft {
     /// The measured speed of the voters, or `None` if the driver sends no probes.
     pub(crate) speed: Option<Box<SpeedState>>,
     pub(crate) bootstrap: Bootstrap,
-    /// The record of which process acts as each voter, or `None` if identity checks are disabled.
-    pub(crate) voter_process_table: Option<VoterProcessTable>,
+    /// The record of which process acts as each voter.
+    pub(crate) voter_process_table: VoterProcessTable,
     pub(crate) log_identity: LogIdentityTracker,
     pub(crate) log_versions: LogFormatVersions,
     /// The processes rejected because they belong to another quorum, run too old a release, or lead
     /// without having all committed records.
     pub(crate) rejected_peers: Vec<RejectedPeer>,
-    /// The checks against a rollback of all voters, or `None` if they are disabled.
-    pub(crate) rollback_guard: Option<RollbackGuard>,
+    /// The checks against a rollback of all voters.
+    pub(crate) rollback_guard: RollbackGuard,
     /// What this node has learned from its peers before it had a history id.
     pub(crate) early_contacts: EarlyContacts,
     /// The evidence that this process runs on a copy of a directory, and must stop.
@@ -265,9 +265,19 @@ impl Raft {
     /// Returns the latest time at which [`Raft::on_tick`] must be called. Any input may change it.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
+        self.earliest_deadline(self.discovery.next_check_at)
+    }
+
+    /// Works like [`Raft::next_deadline`], but ignores the periodic check whether to probe addresses.
+    #[must_use]
+    pub fn next_protocol_deadline(&self) -> Option<Instant> {
+        self.earliest_deadline(None)
+    }
+
+    #[inline(always)]
+    fn earliest_deadline(&self, discovery: Option<Instant>) -> Option<Instant> {
         // This runs several times for each commit, so it skips the timers of the other roles.
-        let common = [self.requests.next_deadline(), self.discovery.next_check_at];
-        let common = Instant::earliest(common);
+        let common = Instant::earliest([self.requests.next_deadline(), discovery]);
         let others = match &self.state {
             State::Follower(follower) => {
                 let others = Instant::earliest([

@@ -4,11 +4,11 @@ use crate::config::{Config, LogState};
 use crate::election::patience::ElectionWriteWait;
 use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
-use crate::identity::Introduction;
 use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
 use crate::identity::history::{HistoryWrite, LogIdentityTracker, StoredHistory};
-use crate::identity::rollback::EpochChecksum;
+use crate::identity::rollback::{EpochChecksum, RollbackGuard};
 use crate::identity::unlisted::EarlyContacts;
+use crate::identity::{Introduction, VoterProcessTable};
 use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
 use crate::membership::formats::LogFormatVersions;
@@ -27,34 +27,43 @@ use crate::transfer::eligibility::LeaderEligibility;
 use alloc::vec::Vec;
 use quorate_types::{ElectionState, Epoch, Holder, Instant, Offset};
 
-/// The stored state that a replica starts with.
-#[derive(Debug)]
+/// The stored state that a replica starts with. The default describes an empty directory.
+#[derive(Debug, Default)]
 pub struct StoredState {
-    /// The contents of the quorum-state file.
+    /// The last epoch, leader and vote.
     pub election: ElectionState,
-    /// The extent and the epochs of the log.
+    /// The offsets and epochs of the log.
     pub log: LogState,
-    /// The epoch of the record before the log start, if known from a snapshot.
-    pub log_start_epoch: Option<Epoch>,
+    /// The epoch of the record before the log start, or 0 if no snapshot tells it.
+    pub log_start_epoch: Epoch,
     /// The voters records that are in effect or that a truncation could restore, ascending by
     /// offset.
     pub voters: Vec<VotersRecord>,
-    /// The log's stored identity, the directory's log format version, and a random number unique to
-    /// this run. `None` disables the checks that reject peers with unrelated logs.
-    pub log_identity: Option<(StoredHistory, u8, u64)>,
+    /// The identity of the log, by which peers with unrelated logs are rejected.
+    pub history: StoredHistory,
+    /// The directory's log format version.
+    pub log_version: u8,
     /// The epoch and the checksum of the batch at offset 0.
     pub first_batch_fingerprint: Option<(Epoch, u32)>,
-    /// The first batches of the newest epochs, by ascending offset. `None` disables the checks
-    /// against a rollback of all voters.
-    pub epoch_checksums: Option<Vec<(Offset, EpochChecksum)>>,
-    /// The identity of this process, and the persisted table of which process acts as each voter.
-    /// `None` disables process identity checks.
-    pub process_identities: Option<(Introduction, Vec<Holder>)>,
+    /// The first batches of the newest epochs, by ascending offset.
+    pub epoch_checksums: Vec<(Offset, EpochChecksum)>,
+    /// The last persisted result of [`Raft::holders`].
+    pub holders: Vec<Holder>,
+}
+
+/// The facts about the process in which a replica starts.
+#[derive(Debug)]
+pub struct StartOptions {
+    /// The identity that this process announces to its peers.
+    pub introduction: Introduction,
+    /// A random number unique to this run. It becomes the [history id](crate#history-id) if this
+    /// replica has to generate one.
+    pub random: u64,
     /// Whether the node is able to serve clients as a leader.
     pub may_lead: bool,
     /// Whether a voter may detect a silent leader before the fetch timeout.
     pub has_fast_failure_detection: bool,
-    /// The rule by which an empty replica takes part in creating a quorum.
+    /// The rule for which voters with empty logs may create a quorum.
     pub bootstrap_policy: BootstrapPolicy,
     /// The hash of the configured quorum name, if any.
     pub quorum_name_hash: Option<u64>,
@@ -62,20 +71,14 @@ pub struct StoredState {
     pub has_never_used_addresses: bool,
 }
 
-impl StoredState {
-    /// Creates a state with static voters, in which neither the identity of peers' logs nor that of
-    /// their processes is checked.
+impl StartOptions {
+    /// Creates the options for a directory that an operator has formatted, in a quorum without a
+    /// name.
     #[must_use]
-    pub fn plain(election: ElectionState, log: LogState) -> Self {
+    pub fn new(introduction: Introduction, random: u64) -> Self {
         Self {
-            election,
-            log,
-            log_start_epoch: None,
-            voters: Vec::new(),
-            log_identity: None,
-            first_batch_fingerprint: None,
-            epoch_checksums: None,
-            process_identities: None,
+            introduction,
+            random,
             may_lead: true,
             has_fast_failure_detection: false,
             bootstrap_policy: BootstrapPolicy::Ordered,
@@ -102,39 +105,41 @@ impl Raft {
     pub fn open(
         config: Config,
         stored: StoredState,
+        options: StartOptions,
         store_history: impl FnOnce(&HistoryWrite) -> bool,
         now: Instant,
         out: &mut Outputs,
     ) -> Self {
-        let mut raft =
-            Self::from_stored_state(config, stored.election, stored.log, stored.voters, now);
-        raft.set_may_lead(stored.may_lead);
+        let mut raft = Self::from_stored_state(
+            config,
+            stored.election,
+            stored.log,
+            stored.voters,
+            options.introduction,
+            now,
+        );
+        raft.set_may_lead(options.may_lead);
         let listed = &raft.config.voters;
         raft.bootstrap = Bootstrap::new(
-            stored.bootstrap_policy,
-            stored.has_never_used_addresses,
+            options.bootstrap_policy,
+            options.has_never_used_addresses,
             listed,
         );
-        raft.bootstrap.quorum_name_hash = stored.quorum_name_hash;
-        raft.leader_response_delays = stored.has_fast_failure_detection.then(Default::default);
-        if let Some(epoch) = stored.log_start_epoch {
-            raft.know_start_epoch(epoch);
-        }
-        if let Some((history, log_version, random)) = stored.log_identity {
-            raft.load_history(history, log_version, random);
-        }
+        raft.bootstrap.quorum_name_hash = options.quorum_name_hash;
+        raft.leader_response_delays = options.has_fast_failure_detection.then(Default::default);
+        raft.log.set_start_epoch(stored.log_start_epoch);
+        raft.load_history(stored.history, stored.log_version, options.random);
         raft.start_bootstrap(now);
         if let Some((epoch, crc)) = stored.first_batch_fingerprint {
             raft.set_first_batch_fingerprint(epoch, crc);
         }
-        if let Some(checksums) = &stored.epoch_checksums {
-            raft.enable_rollback_guard(checksums);
+        for (offset, checksum) in stored.epoch_checksums {
+            raft.on_control_batch(offset, checksum);
         }
         raft.store_history_at_startup(now, store_history);
         raft.start(now, out);
-        if let Some((own, holders)) = stored.process_identities {
-            raft.identify(now, own, &holders);
-        }
+        raft.load_voter_table(now, &stored.holders);
+        raft.start_discovery(now);
         raft
     }
 
@@ -143,6 +148,7 @@ impl Raft {
         election: ElectionState,
         log: LogState,
         voters: Vec<VotersRecord>,
+        introduction: Introduction,
         now: Instant,
     ) -> Self {
         assert!(config.local.id >= 0, "node id {}", config.local.id);
@@ -160,6 +166,7 @@ impl Raft {
             ),
             election: ElectionStateWriter::new(initial_election_state(election, &log)),
             requests,
+            rollback_guard: RollbackGuard::new(log.last_epoch()),
             state: State::Unattached(Unattached {
                 election_deadline: None,
             }),
@@ -192,11 +199,11 @@ impl Raft {
             has_abandoned_pre_vote: false,
             is_isolated: false,
             is_refused: false,
-            voter_process_table: None,
+            voter_process_table: VoterProcessTable::new(introduction, now),
             log_identity: LogIdentityTracker::default(),
             log_versions: LogFormatVersions::default(),
             rejected_peers: Vec::new(),
-            rollback_guard: None,
+
             early_contacts: EarlyContacts::default(),
             clone_evidence: None,
             called_as: None,

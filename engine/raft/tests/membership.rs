@@ -56,17 +56,16 @@ fn introduce(cluster: &mut Cluster) {
     }
 }
 
-/// Completes a confirmation round by delivering only BeginQuorumEpoch requests and responses.
-///
-/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
-/// still follow it.
+/// Delivers only the messages with which a leader prepares a change: the BeginQuorumEpoch requests
+/// that confirm its leadership, the probes that verify a new address, and their responses.
 fn exchange_round(cluster: &mut Cluster) {
     let is_of_round = |message: &Message| {
-        matches!(
-            message.payload,
-            Payload::Request(Request::BeginQuorumEpoch(_))
-                | Payload::Response(Response::BeginQuorumEpoch(_), _)
-        )
+        is_probe_peer_id(message.known_as)
+            || matches!(
+                message.payload,
+                Payload::Request(Request::BeginQuorumEpoch(_))
+                    | Payload::Response(Response::BeginQuorumEpoch(_), _)
+            )
     };
     while let Some(index) = cluster.network.iter().position(is_of_round) {
         let to = cluster.network[index].to;
@@ -76,22 +75,28 @@ fn exchange_round(cluster: &mut Cluster) {
     }
 }
 
-/// Requests a membership change from replica `id`. If the result is `NotReady`, completes a
-/// confirmation round and retries once. Returns `None` if the replica is not running.
-///
-/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
-/// still follow it.
+/// Requests a membership change from replica `id`, and repeats it while the replica confirms its
+/// leadership and verifies addresses. Returns `None` if the replica is not running.
 fn request(
     cluster: &mut Cluster,
     id: NodeId,
     ask: impl Fn(&mut Raft, Instant, &mut Outputs) -> Result<Offset, VoterChangeError>,
 ) -> Option<Result<Offset, VoterChangeError>> {
     cluster.step(id, &[], |raft, _, _| raft.on_voter_change_requested());
-    let first = cluster.step(id, &[], &ask)?;
-    if first != Err(VoterChangeError::NotReady) {
-        return Some(first);
+    for attempt in 0..4 {
+        let result = cluster.step(id, &[], &ask)?;
+        if !matches!(
+            result,
+            Err(VoterChangeError::NotReady | VoterChangeError::NotCaughtUp)
+        ) {
+            return Some(result);
+        }
+        if attempt > 0 {
+            // Probes and repeated requests are sent only after a backoff.
+            cluster.advance(id, 2 * cluster.nodes[&id].config.retry_backoff_ms);
+        }
+        exchange_round(cluster);
     }
-    exchange_round(cluster);
     cluster.step(id, &[], ask)
 }
 

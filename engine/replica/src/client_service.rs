@@ -54,7 +54,6 @@ mod voters;
 mod waiting;
 
 use crate::now::Now;
-pub use crate::released::{LeaderQuestion, random_u64};
 use crate::replica::{ReadId, Replica};
 use crate::work::batch_check::BatchJobResult;
 pub use crate::work::batch_check::{BatchCheck, BatchChecked, BatchRules};

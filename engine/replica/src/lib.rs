@@ -19,10 +19,8 @@ mod key_index;
 pub mod member;
 mod now;
 pub mod problems;
-mod released;
 pub mod replica;
 mod work;
 
 pub use now::Now;
-pub use released::{directory, tail};
 pub use work::{Emitted, Work};

@@ -18,7 +18,6 @@ mod iterations;
 
 use crate::client_service::{Answer, BatchChecked, ClientService, Lane, Reply};
 use crate::now::Now;
-pub use crate::released::Action;
 use crate::replica::{FULL_DISK_RETRY_MS, Replica};
 use crate::work::{Emitted, Work};
 use quorate_net::connection_set::Origin;
@@ -467,11 +466,8 @@ impl Member {
         let is_due = self
             .voter_table_store_retry_at
             .is_none_or(|at| at <= now.instant);
-        if version > self.voter_table_version
-            && is_due
-            && let Some(own) = raft.introduction()
-        {
-            let own = own.replica.directory_id;
+        if version > self.voter_table_version && is_due {
+            let own = raft.introduction().replica.directory_id;
             let task = Work::StoreHolders(version, own, raft.holders());
             self.pending_work.push_back(task);
             self.voter_table_version = version;

@@ -27,6 +27,8 @@ mod clock_check;
 mod commit_ages;
 mod committed;
 mod conditions;
+#[cfg(test)]
+mod damaged_fetch_tests;
 mod derived;
 mod epoch_checksums;
 mod expiry;
@@ -60,7 +62,6 @@ mod waits;
 
 use crate::key_index::batch_keys::KeyHasher;
 use crate::now::Now;
-pub use crate::released::Effect;
 pub use crate::work::batch_check::RecordFilter;
 pub use crate::work::read_id::ReadId;
 pub use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};

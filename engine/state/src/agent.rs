@@ -83,7 +83,7 @@ impl Agent {
         random: u64,
     ) -> Self {
         replica.attach_state_machine(state_machine_spec.record_filter);
-        let incarnation_id = replica.raft().introduction().map_or(0, |own| own.start);
+        let incarnation_id = replica.raft().introduction().start;
         Self {
             outbox: Outbox::default(),
             config: AgentConfig {

@@ -9,8 +9,8 @@ use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_net::{Connection, Limits};
 use quorate_raft::{
-    Config, DirectoryId, ElectionState, Endpoint, Epoch, Instant, LogState, Offset, Outputs, Raft,
-    ReplicaKey, Role, Voter, VoterSet,
+    Config, DirectoryId, Endpoint, Epoch, Instant, Introduction, Offset, Outputs, Raft, ReplicaKey,
+    Role, StartOptions, StoredState, Voter, VoterSet,
 };
 use quorate_replica::Now;
 use quorate_replica::Work;
@@ -71,13 +71,9 @@ impl Node {
         let log = LogConfig::new("/log-0".into(), [7; 16]);
         let log = open_log(SimDisk::new(), log, Epoch(0)).expect("an empty log");
         let mut outputs = Outputs::new();
-        let raft = Raft::new(
-            config,
-            ElectionState::default(),
-            LogState::default(),
-            now.instant,
-            &mut outputs,
-        );
+        let options = StartOptions::new(Introduction::new(&config, 1), 1);
+        let stored = StoredState::default();
+        let raft = Raft::open(config, stored, options, |_| true, now.instant, &mut outputs);
         let identity = Identity {
             node_id: 1,
             directory_id: key.directory_id,
@@ -141,6 +137,15 @@ impl Node {
                 Work::Committed(_) | Work::Became(..) => {}
                 other => panic!("{other:?}"),
             }
+        }
+        if self
+            .member
+            .replica
+            .next_history_file_write(self.now)
+            .is_some()
+        {
+            let stored = self.member.on_history_file_written(self.now, Ok(()));
+            stored.expect("a healthy disk");
         }
     }
 

@@ -6,7 +6,6 @@ mod admin;
 mod allocations;
 mod client_library;
 mod conditions;
-mod damaged_fetch;
 mod damaged_log;
 mod dashboards;
 mod dev_output;

@@ -56,10 +56,8 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let is_reported = self.voter_process_table.as_mut().is_some_and(|identities| {
-            identities.record_refusal(now, reason, replica, process, fetch_timeout_ms)
-        });
-        if is_reported {
+        let identities = &mut self.voter_process_table;
+        if identities.record_refusal(now, reason, replica, process, fetch_timeout_ms) {
             self.report_conflict(reason.description(), Some(replica.id), out);
         }
     }
@@ -117,7 +115,10 @@ impl Raft {
         request: &Request,
         stamp: Option<&SenderMetadata>,
     ) -> Option<(RefusalReason, ReplicaKey)> {
-        let identities = self.voter_process_table.as_ref()?;
+        // The start id of a delayed Fetch would mask this bug.
+        if self.has_planted_bug(Mutant::EndedSessionCounts) {
+            return None;
+        }
         let is_copy = |one: &&Introduction| {
             self.is_proven_clone(one.replica, one.start) || self.is_superseded(now, one)
         };
@@ -145,7 +146,7 @@ impl Raft {
         let start = sender
             .filter(|sender| sender.replica == replica)
             .map_or(0, |sender| sender.start);
-        let own = &identities.own_identity;
+        let own = self.introduction();
         if replica == own.replica {
             // A replica may ask itself when it looks for the leader.
             let is_copy =
@@ -178,32 +179,30 @@ impl Raft {
 
     /// Compares a process with the holder of its voter id. A `start` id of 0, as of a Kafka node,
     /// is never taken for a second process.
-    fn classify_claimant(&self, now: Instant, replica: ReplicaKey, start: u64) -> Option<Claimant> {
-        let table = self.voter_process_table.as_ref()?;
+    fn classify_claimant(&self, now: Instant, replica: ReplicaKey, start: u64) -> Claimant {
+        let table = &self.voter_process_table;
         let Some(held) = table.voter_processes.get(&replica.id) else {
-            return Some(Claimant::Unknown);
+            return Claimant::Unknown;
         };
         let is_same_directory = held.process.directory_id == replica.directory_id;
         let is_wiped = held.has_no_accepted_process()
             || is_same_directory && are_on_different_disks(held.process.start, start);
         // A log that defines the voters lists this directory, so the holder is outdated instead.
         let is_stray = !is_same_directory && !self.has_voters_in_log();
-        Some(
-            if is_stray || is_wiped && !self.has_planted_bug(Mutant::EmptiedVoterHeard) {
-                Claimant::OtherDisk
-            } else if is_same_directory && [0, held.process.start].contains(&start) {
-                Claimant::Holder
-            } else if !is_same_directory
-                || held.process.start == 0
-                || self.has_planted_bug(Mutant::CopyHeard)
-            {
-                Claimant::Unknown
-            } else if table.is_voter_alive(replica.id, now, self.config.fetch_timeout_ms) {
-                Claimant::Rival
-            } else {
-                Claimant::Restarted
-            },
-        )
+        if is_stray || is_wiped && !self.has_planted_bug(Mutant::EmptiedVoterHeard) {
+            Claimant::OtherDisk
+        } else if is_same_directory && [0, held.process.start].contains(&start) {
+            Claimant::Holder
+        } else if !is_same_directory
+            || held.process.start == 0
+            || self.has_planted_bug(Mutant::CopyHeard)
+        {
+            Claimant::Unknown
+        } else if table.is_voter_alive(replica.id, now, self.config.fetch_timeout_ms) {
+            Claimant::Rival
+        } else {
+            Claimant::Restarted
+        }
     }
 
     /// Returns the reason to refuse a process that claims to be another voter. If there is none,
@@ -217,7 +216,7 @@ impl Raft {
         claim: Claim,
     ) -> Option<RefusalReason> {
         let id = replica.id;
-        let is_new_holder = match (self.classify_claimant(now, replica, start)?, claim) {
+        let is_new_holder = match (self.classify_claimant(now, replica, start), claim) {
             (Claimant::Holder, _) => false,
             (Claimant::OtherDisk, Claim::Call) => return None,
             (Claimant::OtherDisk, _) if self.has_planted_bug(Mutant::StrayHeard) => return None,
@@ -246,7 +245,7 @@ impl Raft {
         }
         let is_logged = self.has_voters_in_log();
         let keeps_table = self.is_voter() || !is_logged;
-        let table = self.voter_process_table.as_mut()?;
+        let table = &mut self.voter_process_table;
         if is_new_holder && keeps_table {
             table.set_voter_process(id, now, replica.directory_id, start);
         }
@@ -267,8 +266,7 @@ impl Raft {
     /// be replaced. This replica is then the only one left, and is trivially in sync.
     fn is_other_of_two_lost(&self, now: Instant, id: NodeId) -> bool {
         let replacement_ms = FETCH_TIMEOUTS_BEFORE_REPLACEMENT * self.config.fetch_timeout_ms;
-        let table = self.voter_process_table.as_ref();
-        let held = table.and_then(|table| table.voter_processes.get(&id));
+        let held = self.voter_process_table.voter_processes.get(&id);
         self.voters().len() == 2
             && held.is_some_and(|held| now.ms_since(held.last_seen_at) >= replacement_ms)
     }
@@ -314,9 +312,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
-        let Some(identities) = &mut self.voter_process_table else {
-            return false;
-        };
+        let identities = &mut self.voter_process_table;
         let held = identities.voter_processes.get(&id);
         if !held.is_some_and(VoterProcessEntry::has_no_accepted_process) {
             identities.set_voter_process(id, now, DirectoryId::UNDEFINED, 0);
@@ -339,8 +335,7 @@ impl Raft {
 
     /// Records that a new directory waits to replace that of voter `id`.
     pub(crate) fn note_replacement_request(&mut self, now: Instant, id: NodeId) {
-        let identities = self.voter_process_table.as_mut();
-        if let Some(held) = identities.and_then(|known| known.voter_processes.get_mut(&id)) {
+        if let Some(held) = self.voter_process_table.voter_processes.get_mut(&id) {
             held.replacement_requested_at = Some(now);
         }
     }
@@ -355,10 +350,10 @@ impl Raft {
     /// A voter is in sync if it is fetching, and has flushed both the committed records and those
     /// that the old process acknowledged.
     pub(crate) fn may_replace_voter_directory(&self, now: Instant, id: NodeId) -> bool {
-        let (State::Leader(leader), Some(identities)) = (&self.state, &self.voter_process_table)
-        else {
+        let State::Leader(leader) = &self.state else {
             return false;
         };
+        let identities = &self.voter_process_table;
         let (Some(held), Some(high_watermark)) =
             (identities.voter_processes.get(&id), leader.high_watermark)
         else {
@@ -402,10 +397,8 @@ impl Raft {
         is_vote: bool,
         stamp: Option<&SenderMetadata>,
     ) -> bool {
-        let identities = self.voter_process_table.as_ref();
-        let is_unknown = identities.is_some_and(|known| {
-            known.has_lost_voter_table && !known.voter_processes.contains_key(&id)
-        });
+        let table = &self.voter_process_table;
+        let is_unknown = table.has_lost_voter_table && !table.voter_processes.contains_key(&id);
         is_unknown && (!is_vote || stamp.is_some_and(|stamp| stamp.history_id.id == 0))
     }
 
@@ -436,12 +429,7 @@ impl Raft {
             directory_id,
             start,
             ..
-        } = self
-            .voter_process_table
-            .as_ref()?
-            .voter_processes
-            .get(&id)?
-            .process;
+        } = self.voter_process_table.voter_processes.get(&id)?.process;
         let is_fixed = !self.has_voters_in_log()
             && self.voters().len() > 2
             && !self.awaits_unanimous_bootstrap();
@@ -454,15 +442,10 @@ impl Raft {
     /// log lists.
     #[must_use]
     pub fn has_wrong_directory_id(&self, voter: NodeId) -> bool {
-        let identities = self
-            .voter_process_table
-            .as_ref()
-            .filter(|_| self.has_voters_in_log());
-        let responding =
-            identities.and_then(|identities| identities.processes_at_peer_addresses.get(&voter));
-        responding.is_some_and(|(process, _)| {
-            process.replica.id == voter && !self.voters().contains(process.replica)
-        })
+        self.has_voters_in_log()
+            && self.process_at_address(voter).is_some_and(|process| {
+                process.replica.id == voter && !self.voters().contains(process.replica)
+            })
     }
 
     /// Returns whether the process that sent a response passes the identity checks, and records a
@@ -475,9 +458,10 @@ impl Raft {
         stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) -> bool {
-        let identities = self.voter_process_table.as_ref();
-        let responding =
-            identities.and_then(|identities| identities.processes_at_peer_addresses.get(&from));
+        let responding = self
+            .voter_process_table
+            .processes_at_peer_addresses
+            .get(&from);
         let is_vote = match response {
             Response::Vote(vote) => vote.granted || vote.error == ErrorCode::INVALID_VOTER_KEY,
             Response::BeginQuorumEpoch(response) => response.error.is_none(),
@@ -521,7 +505,11 @@ impl Raft {
         let id = replica.id;
         // If the log lists the directory, so does the Vote request, and a different directory
         // rejects it. During a unanimous bootstrap, no directory holds an id yet.
-        if id != from || self.voters().get(id).is_none() || self.awaits_unanimous_bootstrap() {
+        if id != from
+            || self.voters().get(id).is_none()
+            || self.awaits_unanimous_bootstrap()
+            || self.has_planted_bug(Mutant::EndedSessionCounts)
+        {
             return None;
         }
         if self.may_have_wiped_disk(id, is_vote, stamp)
@@ -548,9 +536,7 @@ impl Raft {
     /// Adopts the leader's table of which process acts as each voter. Returns whether the resulting
     /// local table is already durable.
     pub(crate) fn adopt_voter_table(&mut self, now: Instant, holders: &[Holder]) -> bool {
-        let Some(identities) = &mut self.voter_process_table else {
-            return true;
-        };
+        let identities = &mut self.voter_process_table;
         for holder in holders {
             let is_voter = self.voters.current().get(holder.id).is_some();
             let known = identities
@@ -571,12 +557,13 @@ impl Raft {
     /// Returns the table of which process acts as each voter, as the leader sends it to the other
     /// voters. It includes the leader's own entry.
     pub(crate) fn announced_voter_table(&self) -> Vec<Holder> {
-        let own = self.introduction().map(|own| Holder {
-            id: own.replica.id,
-            directory_id: own.replica.directory_id,
-            start: own.start,
-        });
-        own.into_iter().chain(self.holders()).collect()
+        let Introduction { replica, start, .. } = *self.introduction();
+        let own = Holder {
+            id: replica.id,
+            directory_id: replica.directory_id,
+            start,
+        };
+        [own].into_iter().chain(self.holders()).collect()
     }
 
     /// Records that the leader is sending `voter` the given version of its table of which process
@@ -593,17 +580,14 @@ impl Raft {
     /// as each voter is up to date. Does nothing on an observer, because only voters receive that
     /// table.
     pub(crate) fn on_voter_table_confirmed(&mut self, now: Instant) {
-        let is_voter = self.is_voter();
-        if let Some(identities) = self.voter_process_table.as_mut().filter(|_| is_voter) {
-            identities.confirmed_by_leader_at = Some(now);
+        if self.is_voter() {
+            self.voter_process_table.confirmed_by_leader_at = Some(now);
         }
     }
 
     /// Marks voter `id` as alive because it is receiving a large response.
     pub(crate) fn mark_receiving_voter_alive(&mut self, now: Instant, id: NodeId) {
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.mark_voter_seen(id, now, None);
-        }
+        self.voter_process_table.mark_voter_seen(id, now, None);
     }
 
     /// Records when, and with which last log epoch, this replica became leader. The silence of
@@ -614,19 +598,17 @@ impl Raft {
             self.record_joined_epoch();
         }
         let epoch = self.epoch();
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.leader_epoch = epoch;
-            identities.became_leader_at = now;
-        }
+        let identities = &mut self.voter_process_table;
+        identities.leader_epoch = epoch;
+        identities.became_leader_at = now;
     }
 
     /// Records that the connection on which voter `id` fetched has closed.
     pub(crate) fn on_voter_disconnected(&mut self, id: NodeId) {
-        if let Some(identities) = &mut self.voter_process_table {
-            let latest = identities.last_request_at;
-            if let Some(held) = identities.voter_processes.get_mut(&id) {
-                held.disconnected_at = Some(latest.max(held.last_seen_at));
-            }
+        let identities = &mut self.voter_process_table;
+        let latest = identities.last_request_at;
+        if let Some(held) = identities.voter_processes.get_mut(&id) {
+            held.disconnected_at = Some(latest.max(held.last_seen_at));
         }
     }
 
@@ -636,9 +618,7 @@ impl Raft {
     /// non-zero id must match the run that received the vote, so that two copies of a data
     /// directory cannot share one vote.
     pub(crate) fn may_regrant_vote_to_process(&self, sender_start: u64) -> bool {
-        let Some(identities) = &self.voter_process_table else {
-            return true;
-        };
+        let identities = &self.voter_process_table;
         sender_start == 0
             || identities.last_vote_recipient == Some((self.epoch(), sender_start))
             || self.has_planted_bug(Mutant::CopyHeard)
@@ -647,8 +627,6 @@ impl Raft {
     /// Records which process received this epoch's vote.
     pub(crate) fn record_vote_recipient(&mut self, sender_start: u64) {
         let epoch = self.epoch();
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.last_vote_recipient = Some((epoch, sender_start));
-        }
+        self.voter_process_table.last_vote_recipient = Some((epoch, sender_start));
     }
 }

@@ -237,7 +237,6 @@ impl Raft {
     /// formatted it. So the node starts no election until then.
     pub(crate) fn must_store_not_admitted_marker(&self) -> bool {
         self.bootstrap.needs_not_admitted_marker_file()
-            && self.log_identity.is_enabled()
             && !self
                 .log_identity
                 .persisted_identity()

@@ -88,8 +88,9 @@ impl Raft {
     }
 
     pub(crate) fn is_proven_clone(&self, replica: ReplicaKey, start: u64) -> bool {
-        let identities = self.voter_process_table.as_ref();
-        identities.is_some_and(|known| known.clone_proven_at(replica, start).is_some())
+        self.voter_process_table
+            .clone_proven_at(replica, start)
+            .is_some()
     }
 
     /// Returns whether another process with the directory of `process` fetches from this leader, or
@@ -113,8 +114,8 @@ impl Raft {
     #[inline]
     pub(crate) fn is_superseded(&self, now: Instant, process: &Introduction) -> bool {
         let memory_ms = SUCCESSOR_MEMORY_FETCH_TIMEOUTS * self.config.fetch_timeout_ms;
-        let table = self.voter_process_table.as_ref();
-        table.is_some_and(|table| table.is_superseded(process, now, memory_ms))
+        self.voter_process_table
+            .is_superseded(process, now, memory_ms)
             && !self.has_planted_bug(Mutant::CopyHeard)
     }
 
@@ -124,9 +125,7 @@ impl Raft {
         if self.has_planted_bug(Mutant::CopyHeard) {
             return;
         }
-        let Some(identities) = &mut self.voter_process_table else {
-            return;
-        };
+        let identities = &mut self.voter_process_table;
         let is_second =
             |accepted| accepted != start && process.shares_directory_with(replica, accepted);
         if !identities
@@ -159,10 +158,7 @@ impl Raft {
 
     /// Returns the addresses of the voters that may have a clone.
     pub(crate) fn possibly_cloned_voter_addresses(&self, now: Instant) -> Vec<Endpoint> {
-        let suspects = self
-            .voter_process_table
-            .iter()
-            .flat_map(|known| &known.suspected_clones);
+        let suspects = self.voter_process_table.suspected_clones.iter();
         suspects
             .filter(|one| one.clone_proven_at.is_none())
             .filter(|one| now.ms_since(one.last_seen_at) < self.config.fetch_timeout_ms)
@@ -177,9 +173,8 @@ impl Raft {
         process: &Introduction,
         asked_at: Instant,
     ) {
-        if let Some(identities) = &mut self.voter_process_table
-            && identities.accepted_process_start_id(process.replica) == Some(process.start)
-        {
+        let identities = &mut self.voter_process_table;
+        if identities.accepted_process_start_id(process.replica) == Some(process.start) {
             for suspect in &mut identities.suspected_clones {
                 if suspect.replica == process.replica && suspect.first_seen_at < asked_at {
                     suspect.clone_proven_at.get_or_insert(now);
@@ -190,10 +185,10 @@ impl Raft {
 
     /// Returns whether this replica must make the refused `process` stop as a clone.
     pub(crate) fn must_stop_clone(&self, process: &Introduction) -> bool {
-        let (State::Leader(leader), Some(identities)) = (&self.state, &self.voter_process_table)
-        else {
+        let State::Leader(leader) = &self.state else {
             return false;
         };
+        let identities = &self.voter_process_table;
         if process.shares_directory_with(
             identities.own_identity.replica,
             identities.own_identity.start,
@@ -219,8 +214,7 @@ impl Raft {
         // the leader follows no node, so it sends only probes.
         let is_heeded = !matches!(self.state, State::Leader(_))
             && (kind == RequestKind::Fetch || fetch.leader.leader_id == Some(self.local_id()));
-        let table = self.voter_process_table.as_ref();
-        if is_heeded && table.is_some_and(|table| fetch.leader.epoch >= table.leader_epoch) {
+        if is_heeded && fetch.leader.epoch >= self.voter_process_table.leader_epoch {
             self.clone_evidence = Some("the leader accepted that process");
         }
     }

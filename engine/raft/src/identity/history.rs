@@ -106,8 +106,7 @@ pub(crate) struct InMemoryLogIdentity {
 /// The identity of the local log, and the state of its persistence.
 #[derive(Debug, Default)]
 pub(crate) struct LogIdentityTracker {
-    /// The random id to use if this replica has to generate the [history id](crate#history-id). 0
-    /// disables history tracking.
+    /// The random id to use if this replica has to generate the [history id](crate#history-id).
     pregenerated_history_id: u64,
     pub(crate) current_identity: InMemoryLogIdentity,
     persisted_identity: StoredHistory,
@@ -135,10 +134,6 @@ pub(crate) struct LogIdentityTracker {
 }
 
 impl LogIdentityTracker {
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.pregenerated_history_id != 0
-    }
-
     /// Returns the [history id](crate#history-id) to send to peers. A newly generated id is
     /// withheld until it is durable.
     pub(crate) fn announced_id(&self) -> HistoryId {
@@ -167,19 +162,17 @@ impl LogIdentityTracker {
     }
 
     fn lacks_id(&self) -> bool {
-        self.is_enabled()
-            && self.current_identity.history_id.id == 0
+        self.current_identity.history_id.id == 0
             && self.current_identity.restore_gap == RestoreGapState::Settled
     }
 }
 
 impl Raft {
-    /// Loads the log's stored identity. This enables the rejection of peers with unrelated logs,
-    /// and the negotiation of the log format version.
+    /// Loads the log's stored identity.
     ///
     /// `log_version` is the version stored in the directory. `random` must be unique to this run of
     /// the process.
-    pub fn load_history(&mut self, stored: StoredHistory, log_version: u8, random: u64) {
+    pub(crate) fn load_history(&mut self, stored: StoredHistory, log_version: u8, random: u64) {
         self.log_identity.pregenerated_history_id = random.max(1);
         self.log_identity.persisted_identity = stored;
         self.bootstrap.load(&stored);
@@ -294,8 +287,8 @@ impl Raft {
     /// - A newly generated id for the log.
     /// - The marker file which says that no quorum has accepted this data directory yet.
     ///
-    /// Call this before executing the first output. A failed write is requested again later.
-    pub fn store_history_at_startup(
+    /// A failed write is requested again later.
+    pub(crate) fn store_history_at_startup(
         &mut self,
         now: Instant,
         store: impl FnOnce(&HistoryWrite) -> bool,
@@ -411,8 +404,7 @@ impl Raft {
             joined_epoch,
             ..
         } = self.log_identity.current_identity;
-        self.log_identity.is_enabled()
-            && !self.bootstrap.needs_not_admitted_marker_file()
+        !self.bootstrap.needs_not_admitted_marker_file()
             && self.log.last_epoch() > Epoch(0)
             && (joined_epoch, history_id.restore_origin_id) == (Epoch(0), 0)
     }
@@ -436,7 +428,7 @@ impl Raft {
     /// The log may do so once that epoch is durable. A node that formatted its own directory and
     /// has no records must also have persisted its bootstrap state.
     pub(crate) fn record_joined_epoch(&mut self) -> bool {
-        if self.log_identity.is_enabled() && self.log.end() == Offset(0) {
+        if self.log.end() == Offset(0) {
             self.log_identity.current_identity.joined_epoch = self.epoch();
         }
         let LogIdentityTracker {
@@ -466,9 +458,7 @@ impl Raft {
         {
             self.log_identity.current_identity.history_id = stamp.history_id;
         }
-        if self.log_identity.current_identity.quorum_name_hash == 0
-            && self.log_identity.is_enabled()
-        {
+        if self.log_identity.current_identity.quorum_name_hash == 0 {
             self.log_identity.current_identity.quorum_name_hash =
                 stamp.quorum_name_hashes.stored_hash;
         }
@@ -486,7 +476,7 @@ impl Raft {
         let expects_id = history.current_identity.history_id.id != 0
             || self.is_creating_new_log()
             || history.is_leader_choosing_id && matches!(self.state, State::Follower(_));
-        history.is_enabled() && history.persisted_identity.history_id.id == 0 && expects_id
+        history.persisted_identity.history_id.id == 0 && expects_id
     }
 
     /// Returns the next write of the [history files](crate#history-files), if one is due and none
@@ -521,7 +511,7 @@ impl Raft {
     #[must_use]
     pub fn pending_history_write(&self) -> Option<HistoryWrite> {
         let history = &self.log_identity;
-        if !history.is_enabled() || self.has_storage_failed {
+        if self.has_storage_failed {
             return None;
         }
         let durable = self

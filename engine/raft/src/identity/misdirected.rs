@@ -75,11 +75,11 @@ impl Raft {
         to: &Peer,
         request: &Request,
         reached: Option<ReplicaKey>,
-    ) -> Option<SenderMetadata> {
-        Some(SenderMetadata {
+    ) -> SenderMetadata {
+        SenderMetadata {
             listed_address_checksum: self.listed_address_checksum(to, request, || reached),
-            ..self.sender_metadata()?
-        })
+            ..self.sender_metadata()
+        }
     }
 
     /// Returns whether a replica with another voter set has sent its request to an address that is

@@ -81,7 +81,7 @@ impl Raft {
         stamp.is_some_and(|stamp| {
             self.quorum_name_hashes()
                 .conflicts_with(stamp.quorum_name_hashes)
-        }) && self.log_identity.is_enabled()
+        })
     }
 
     /// Chooses the quorum name to persist, if this replica is the leader and has not stored one

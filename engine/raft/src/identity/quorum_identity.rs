@@ -54,16 +54,16 @@ impl QuorumIdentity {
 }
 
 impl Raft {
-    /// Returns the identity that this replica announces, or `None` if it sends no metadata.
+    /// Returns the identity that this replica announces.
     #[inline(always)]
-    pub(super) fn quorum_identity(&self) -> Option<QuorumIdentity> {
-        self.log_identity.is_enabled().then(|| QuorumIdentity {
+    pub(super) fn quorum_identity(&self) -> QuorumIdentity {
+        QuorumIdentity {
             history_id: self.log_identity.announced_id(),
             is_bootstrapping: self.is_creating_new_log(),
             first_batch: self.first_batch_fingerprint(),
             log_lineage: self.log_lineage(),
             quorum_name_hashes: self.quorum_name_hashes(),
             restore_gap: self.restore_gap(),
-        })
+        }
     }
 }

@@ -20,6 +20,7 @@
 
 use crate::identity::stamp::SenderMetadata;
 use crate::message::VoteRequest;
+use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::log_view::FetchPositionValidity;
@@ -70,23 +71,23 @@ pub(crate) struct RollbackGuard {
     refused_epochs: Vec<Epoch>,
 }
 
-impl Raft {
-    /// Enables the checks, given the checksums of the newest epochs with their start offsets.
-    pub(crate) fn enable_rollback_guard(&mut self, checksums: &[(Offset, EpochChecksum)]) {
-        self.rollback_guard = Some(RollbackGuard {
-            last_epoch_at_startup: self.log.last_epoch(),
+impl RollbackGuard {
+    pub(crate) fn new(last_epoch_at_startup: Epoch) -> Self {
+        Self {
+            last_epoch_at_startup,
             wanted_epoch: None,
             refused_epochs: Vec::new(),
-        });
-        for (offset, checksum) in checksums {
-            self.on_control_batch(*offset, *checksum);
         }
     }
+}
 
+impl Raft {
     /// Reports the checksum of the control batch at `offset`, which may begin its epoch.
     pub fn on_control_batch(&mut self, offset: Offset, checksum: EpochChecksum) {
         let EpochChecksum { epoch, crc } = checksum;
-        if self.rollback_guard.is_some() && self.log.first_offset_of_epoch(epoch) == Some(offset) {
+        if !self.has_planted_bug(Mutant::RollbackIgnored)
+            && self.log.first_offset_of_epoch(epoch) == Some(offset)
+        {
             self.log.set_epoch_checksum(epoch, Some(crc));
         }
     }
@@ -94,7 +95,7 @@ impl Raft {
     /// Takes the start of an epoch whose first batch the driver must read. The driver reports the
     /// result to [`Raft::on_epoch_start_read`].
     pub fn take_wanted_epoch_start(&mut self) -> Option<EpochStart> {
-        let epoch = self.rollback_guard.as_mut()?.wanted_epoch.take()?;
+        let epoch = self.rollback_guard.wanted_epoch.take()?;
         let start_offset = self.log.first_offset_of_epoch(epoch)?;
         Some(EpochStart {
             epoch,
@@ -204,7 +205,7 @@ impl Raft {
         stamp: Option<&SenderMetadata>,
     ) -> Option<FetchPositionValidity> {
         let validity = self.log.validate_fetch_position(position);
-        let Some(stamp) = stamp.filter(|_| self.rollback_guard.is_some()) else {
+        let Some(stamp) = stamp.filter(|_| !self.has_planted_bug(Mutant::RollbackIgnored)) else {
             return Some(validity);
         };
         if matches!(validity, FetchPositionValidity::NeedsSnapshot(_)) {
@@ -249,7 +250,7 @@ impl Raft {
         match self.log.epoch_checksum(theirs.epoch) {
             Some(own) => Some(own.is_some_and(|crc| crc != theirs.crc)),
             None if self.log.first_offset_of_epoch(theirs.epoch).is_some() => {
-                self.rollback_guard.as_mut()?.wanted_epoch = Some(theirs.epoch);
+                self.rollback_guard.wanted_epoch = Some(theirs.epoch);
                 None
             }
             None => Some(false),
@@ -267,7 +268,10 @@ impl Raft {
     /// later epochs, and its next Fetch has that earlier epoch compared.
     pub(crate) fn verified_truncation_offset(&self, diverging: OffsetAndEpoch) -> Offset {
         let own_end = self.log.end_offset_for_epoch(diverging.epoch).offset;
-        if self.rollback_guard.is_some() && diverging.epoch > Epoch(0) && own_end < self.log.end() {
+        if !self.has_planted_bug(Mutant::RollbackIgnored)
+            && diverging.epoch > Epoch(0)
+            && own_end < self.log.end()
+        {
             own_end
         } else {
             self.log.truncation_offset(diverging)
@@ -277,9 +281,8 @@ impl Raft {
     /// Records that the current leader lacks records that this replica knows to be committed.
     pub(crate) fn refuse_votes_for_current_epoch(&mut self) {
         let epoch = self.epoch();
-        if let Some(guard) = &mut self.rollback_guard
-            && !guard.refused_epochs.contains(&epoch)
-        {
+        let guard = &mut self.rollback_guard;
+        if !guard.refused_epochs.contains(&epoch) {
             guard.refused_epochs.insert(0, epoch);
             guard.refused_epochs.truncate(REFUSED_EPOCHS_MAX);
         }
@@ -287,8 +290,8 @@ impl Raft {
 
     /// Returns whether the log of a candidate is known to lack committed records.
     pub(crate) fn candidate_lacks_committed_records(&self, request: &VoteRequest) -> bool {
-        let guard = self.rollback_guard.as_ref();
-        guard.is_some_and(|guard| guard.refused_epochs.contains(&request.last.epoch))
+        let refused = &self.rollback_guard.refused_epochs;
+        refused.contains(&request.last.epoch) && !self.has_planted_bug(Mutant::RollbackIgnored)
     }
 
     /// Reports that `from` names another leader for the current epoch. If this process has only
@@ -298,7 +301,7 @@ impl Raft {
         self.report_conflict(SECOND_LEADER_MESSAGE, Some(from), out);
         let has_joined = self.committed_offset.is_some() || matches!(self.state, State::Leader(_));
         if let Some(epoch) = self.next_epoch()
-            && self.rollback_guard.is_some()
+            && !self.has_planted_bug(Mutant::RollbackIgnored)
             && !has_joined
         {
             self.become_unattached(now, epoch, None, SECOND_LEADER_MESSAGE, out);
@@ -310,7 +313,8 @@ impl Raft {
     /// A rollback across a change of the voters can leave two majorities. Both would go on in the
     /// same epoch, but after an election the side with the older epoch stops.
     pub(crate) fn resign_beside_second_leader(&mut self, now: Instant, out: &mut Outputs) {
-        if self.rollback_guard.is_some() && matches!(self.state, State::Leader(_)) {
+        if !self.has_planted_bug(Mutant::RollbackIgnored) && matches!(self.state, State::Leader(_))
+        {
             self.resign(now, SECOND_LEADER_MESSAGE, out);
         }
     }
@@ -319,9 +323,8 @@ impl Raft {
     /// stored committed offset does not.
     pub(crate) fn is_first_commit_since_startup(&self, committed: Offset) -> bool {
         let stored = self.log_identity.persisted_identity().committed_offset;
-        self.rollback_guard.as_ref().is_some_and(|guard| {
-            let old_end = self.log.end_offset_for_epoch(guard.last_epoch_at_startup);
-            (stored..committed).contains(&old_end.offset)
-        })
+        let old_epoch = self.rollback_guard.last_epoch_at_startup;
+        let old_end = self.log.end_offset_for_epoch(old_epoch);
+        (stored..committed).contains(&old_end.offset)
     }
 }

@@ -3,8 +3,7 @@
 //!
 //! Every message passes through this module before any Raft rule sees it. A message from a
 //! different history is rejected without even changing the epoch. See `history` for how a log gets
-//! its id, and `formats` for how voters switch to a new log version. The checks are inactive until
-//! [`Raft::load_history`] is called.
+//! its id, and `formats` for how voters switch to a new log version.
 
 use crate::config::RequestFailure;
 use crate::identity::Introduction;
@@ -221,12 +220,11 @@ pub struct RejectedPeer {
 }
 
 impl Raft {
-    /// Returns the metadata to attach to outgoing messages, or `None` before [`Raft::load_history`]
-    /// is called.
+    /// Returns the metadata to attach to outgoing messages.
     #[must_use]
-    pub fn sender_metadata(&self) -> Option<SenderMetadata> {
-        let identity = self.quorum_identity()?;
-        Some(SenderMetadata {
+    pub fn sender_metadata(&self) -> SenderMetadata {
+        let identity = self.quorum_identity();
+        SenderMetadata {
             history_id: identity.history_id,
             is_bootstrapping: identity.is_bootstrapping,
             first_batch: identity.first_batch,
@@ -250,7 +248,7 @@ impl Raft {
             quorum_name_hashes: identity.quorum_name_hashes,
             restore_gap: identity.restore_gap,
             unix_time_s: self.advertised_unix_time_s(),
-        })
+        }
     }
 
     /// Handles a request from a peer. The response is emitted with `token`, immediately or later.
@@ -365,28 +363,8 @@ impl Raft {
             // That directory cannot vote, and its epoch must not disrupt this election.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
-        self.take_response(
-            now,
-            (from, id),
-            response,
-            batches,
-            &voters,
-            stamp.as_ref(),
-            out,
-        );
-    }
-
-    pub(crate) fn take_response(
-        &mut self,
-        now: Instant,
-        (from, id): (NodeId, RequestId),
-        response: &Response,
-        batches: &[BatchMeta],
-        voters: &[VotersRecord],
-        stamp: Option<&SenderMetadata>,
-        out: &mut Outputs,
-    ) {
-        self.dispatch_response(now, from, id, response, batches, voters, stamp, out);
+        let stamp = stamp.as_ref();
+        self.dispatch_response(now, from, id, response, batches, &voters, stamp, out);
         self.run_after_input(now, out);
     }
 
@@ -416,7 +394,7 @@ impl Raft {
 
     fn history_mismatch(&self, stamp: Option<SenderMetadata>) -> Option<PeerRejectionReason> {
         let other = stamp?.quorum_identity();
-        let own = self.quorum_identity()?;
+        let own = self.quorum_identity();
         let is_other =
             own.proves_different_quorum(&other) && !self.has_planted_bug(Mutant::HistoryIgnored);
         is_other.then_some(PeerRejectionReason::History {

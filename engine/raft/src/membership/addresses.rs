@@ -8,9 +8,6 @@
 //!
 //! A leader that has moved probes its own new address. That probe cannot detect a firewall that
 //! blocks only other machines.
-//!
-//! Without [`Raft::identify`], processes cannot be identified, so addresses are accepted
-//! unverified.
 
 use crate::identity::Introduction;
 use crate::mutant::Mutant;
@@ -128,7 +125,10 @@ impl Raft {
 
     /// Builds a voter set from `voters`, replacing each endpoint with the address in use.
     pub(crate) fn with_current_addresses(&self, mut voters: Vec<Voter>) -> VoterSet {
-        for voter in voters.iter_mut().filter(|_| self.should_verify_addresses()) {
+        for voter in voters
+            .iter_mut()
+            .filter(|_| !self.has_planted_bug(Mutant::UnreachedAddressCounts))
+        {
             let in_use = if voter.key.id == self.local_id() {
                 Some(self.verified_own_address())
             } else {
@@ -139,10 +139,6 @@ impl Raft {
             }
         }
         VoterSet::new(voters)
-    }
-
-    fn should_verify_addresses(&self) -> bool {
-        self.voter_process_table.is_some() && !self.has_planted_bug(Mutant::UnreachedAddressCounts)
     }
 
     /// Returns the address that this replica announces as leader.
@@ -161,7 +157,7 @@ impl Raft {
     /// it stays in the log when voters are added.
     fn verified_own_address(&self) -> &Endpoint {
         let in_use = self.voter_address(self.local_id());
-        let in_use = in_use.filter(|_| self.should_verify_addresses());
+        let in_use = in_use.filter(|_| !self.has_planted_bug(Mutant::UnreachedAddressCounts));
         in_use.unwrap_or(&self.config.local_endpoint)
     }
 
@@ -212,7 +208,7 @@ impl Raft {
 
     /// Returns whether the voter's endpoint is verified, and so may be written to the log.
     pub(crate) fn is_address_verified(&self, voter: &Voter) -> bool {
-        if !self.should_verify_addresses() {
+        if self.has_planted_bug(Mutant::UnreachedAddressCounts) {
             return true;
         }
         if self.voters().contains(voter.key) {
@@ -273,10 +269,7 @@ impl Raft {
         };
         if let Some(known) = claims.iter_mut().find(is_it) {
             known.last_advertised_at = now;
-        } else if claims.len() < UNVERIFIED_ADDRESSES_MAX
-            && endpoint.is_known()
-            && self.voter_process_table.is_some()
-        {
+        } else if claims.len() < UNVERIFIED_ADDRESSES_MAX && endpoint.is_known() {
             claims.push(UnverifiedAddress {
                 replica,
                 process_start_id,
@@ -300,7 +293,7 @@ impl Raft {
     pub(crate) fn addresses_to_check(&mut self, now: Instant) -> Vec<Endpoint> {
         let own = self.config.local_endpoint.clone();
         if self.is_voter() && *self.verified_own_address() != own {
-            let start = self.introduction().map_or(0, |process| process.start);
+            let start = self.introduction().start;
             self.add_unverified_address(now, self.config.local, start, &own);
         }
         let memory_ms = self.address_ttl_ms();
@@ -372,9 +365,10 @@ impl Raft {
     /// Returns whether the process that advertises a new address is already accepted as the voter
     /// that it claims to be.
     fn is_from_accepted_process(&self, claim: &UnverifiedAddress) -> bool {
-        let identities = self.voter_process_table.as_ref();
-        let held =
-            identities.and_then(|identities| identities.voter_processes.get(&claim.replica.id));
+        let held = self
+            .voter_process_table
+            .voter_processes
+            .get(&claim.replica.id);
         let process = (claim.replica.directory_id, claim.process_start_id);
         claim.replica == self.config.local
             || held.is_some_and(|held| (held.process.directory_id, held.process.start) == process)
@@ -387,15 +381,13 @@ impl Raft {
     /// because the directory could be a copy.
     fn may_change_voter_address(&self, now: Instant, claim: &UnverifiedAddress) -> bool {
         let ReplicaKey { id, directory_id } = claim.replica;
-        let (Some(identities), true) = (
-            &self.voter_process_table,
-            self.voters().contains(claim.replica),
-        ) else {
+        if !self.voters().contains(claim.replica) {
             return false;
-        };
+        }
         if self.voter_address(id).is_none() || self.is_from_accepted_process(claim) {
             return true;
         }
+        let identities = &self.voter_process_table;
         let held = identities.voter_processes.get(&id);
         let has_directory = self.has_voters_in_log()
             || held.is_some_and(|held| held.process.directory_id == directory_id);

@@ -8,8 +8,6 @@
 //! names its own leader, and none treats it as an acknowledgement. Unlike a dedicated request, this
 //! also works with Kafka nodes. Each address gets its own peer id, so a probe neither waits for nor
 //! replaces a Vote or Fetch. A hung process delays only its own probe.
-//!
-//! Discovery is inactive until [`Raft::identify`] is called.
 
 use crate::identity::Introduction;
 use crate::identity::stamp::SenderMetadata;

@@ -173,7 +173,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             unreachable!("only a leader switches formats");
         };
-        if !self.log_identity.is_enabled() || self.has_planted_bug(Mutant::GateSkipped) {
+        if self.has_planted_bug(Mutant::GateSkipped) {
             return Ok(());
         }
         let voters_without = |has: &dyn Fn(SenderMetadata) -> bool| -> Vec<NodeId> {
@@ -272,14 +272,14 @@ impl Raft {
     ) -> Option<PeerRejectionReason> {
         let needed = log_version_number(self.log_version_in_use());
         let readable = stamp.map_or(KAFKA_LOG_VERSION_MAX, |stamp| stamp.readable_log_version);
-        (self.log_identity.is_enabled() && readable < needed)
-            .then_some(PeerRejectionReason::UnreadableLog { needed })
+        (readable < needed).then_some(PeerRejectionReason::UnreadableLog { needed })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_types::{LOG_ACCESS_CONTROL_FLAG, LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_EXPIRY};
 
     /// An interrupted switch can leave one voter with a version that the next leader lacks.
     #[test]

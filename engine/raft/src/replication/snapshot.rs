@@ -77,12 +77,6 @@ impl Raft {
         self.log.set_snapshot(self.newest_snapshot());
     }
 
-    /// Sets the epoch of the record before the log start. Call this before the first input if the
-    /// log does not start at offset 0.
-    pub fn know_start_epoch(&mut self, epoch: Epoch) {
-        self.log.set_start_epoch(epoch);
-    }
-
     /// Returns the id of the newest snapshot on disk.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<OffsetAndEpoch> {

@@ -117,9 +117,7 @@ impl Raft {
         reason: &'static str,
         out: &mut Outputs,
     ) {
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.leader_epoch = epoch;
-        }
+        self.voter_process_table.leader_epoch = epoch;
         assert_ne!(leader_id, self.local_id(), "a replica followed itself");
         let voted = (epoch == self.epoch())
             .then_some(self.election_state().voted)

@@ -171,7 +171,7 @@ impl Raft {
         let failed_part = speed.failed_part.filter(|(_, until)| now < *until);
         Some(SpeedReport {
             history_id: self.history_id().id,
-            process_start_id: self.introduction().map_or(0, |own| own.start),
+            process_start_id: self.introduction().start,
             wanted_burst: match &self.state {
                 State::Leader(leader) => leader.transfer_state.fastest_rule.wanted_burst(),
                 _ => None,

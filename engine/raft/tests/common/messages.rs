@@ -5,6 +5,7 @@
 //! easy to turn into a command. Omitted fields default to what a correct replica would most likely
 //! send.
 
+use super::peers::key;
 use super::{Batch, Message, Payload, endpoint, endpoint_of, option};
 use quorate_raft::*;
 use std::fmt::Write;
@@ -97,12 +98,7 @@ impl Words<'_> {
 /// In the last, `from 2` requests the chunk that starts at the snapshot's third batch.
 pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
     let words = Words(&text[1..]);
-    let mut directory_id = DirectoryId::default();
-    directory_id.0[15] = u8::try_from(from).expect("small ids");
-    let replica = ReplicaKey {
-        id: from,
-        directory_id,
-    };
+    let replica = key(from);
     let epoch = words.epoch();
     let voter = words.get("for").map(ReplicaKey::of);
     let leader_id = words.get("leader").unwrap_or(from);
@@ -223,6 +219,13 @@ pub fn answers(request: &Request, response: &Response) -> bool {
     )
 }
 
+/// Returns whether `message` is a discovery probe, or a response to one that names no leader. A
+/// replica without a leader probes all addresses every second, so traces leave these out.
+pub fn is_idle_probe(message: &Message) -> bool {
+    let names_leader = matches!(&message.payload, Payload::Response(Response::Fetch(fetch), _) if fetch.leader.leader_id.is_some());
+    is_probe_peer_id(message.known_as) && !names_leader
+}
+
 pub fn describe_message(message: &Message) -> String {
     let what = match &message.payload {
         Payload::Request(request) => describe_request(request),
@@ -231,6 +234,7 @@ pub fn describe_message(message: &Message) -> String {
     };
     let Message { from, to, .. } = message;
     match message.known_as {
+        name if is_probe_peer_id(name) => format!("{from} -> {to} (to a probe) {what}"),
         // Show the id that the sender addressed only if it differs from the receiver's real id.
         name if matches!(message.payload, Payload::Request(_)) && name != *to => {
             format!("{from} -> {to} (as {name}) {what}")

@@ -9,19 +9,29 @@
 //! - [`Cluster::advance`] moves the clock of one replica. Each replica has its own clock.
 //! - [`Cluster::run`] delivers messages and completes writes until the replicas are idle.
 //!
+//! Each message carries its sender's introduction and stamp, so all identity guards are active. The
+//! history file and the table of the voters' processes are written at once.
+//!
 //! The harness checks outgoing requests and granted votes against the simulated disk, so a test
 //! fails if a replica promises something that a crash could undo.
 #![allow(dead_code)]
 
 pub mod chance;
 pub mod messages;
+pub mod peers;
 
-use messages::describe_message;
+use messages::{describe_message, is_idle_probe};
+pub use peers::endpoint;
+use peers::{first_start_id, healthy_peer, key, sender_of, store_identity_files, stored_state};
 use quorate_raft::*;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of steps in `Cluster::run` before the replicas are considered livelocked.
 const DELIVERIES_MAX: u32 = 50_000;
+
+/// The time from the death of a process to its restart. Its peers have given up waiting for it to
+/// reconnect by then. Clocks begin at this time.
+const RESTART_NS: u64 = 1_000_000_000;
 
 /// The placeholder receiver of a message sent to an address where no replica listens.
 const NO_RECEIVER: NodeId = 0;
@@ -31,6 +41,20 @@ const NO_RECEIVER: NodeId = 0;
 pub struct Batch {
     pub meta: BatchMeta,
     pub value: u64,
+}
+
+impl Batch {
+    /// Returns the offset and the checksum that a driver reports for the first batch of an epoch.
+    fn checksum(&self) -> (Offset, EpochChecksum) {
+        let crc = u32::try_from(self.value % u64::from(u32::MAX)).expect("a remainder");
+        (
+            self.meta.base_offset,
+            EpochChecksum {
+                epoch: self.meta.epoch,
+                crc,
+            },
+        )
+    }
 }
 
 /// A pending log operation on a simulated disk.
@@ -71,6 +95,11 @@ pub struct Disk {
     /// The part of the snapshot download that has been written so far. It is lost in a crash.
     pub part: Vec<Batch>,
     pub durable_election: ElectionState,
+    pub history: StoredHistory,
+    pub log_version: u8,
+    pub holders: Vec<Holder>,
+    /// The number of disks that the node had before this one.
+    pub number: u32,
     pub log_writes: VecDeque<LogWrite>,
     pub election_writes: VecDeque<(ElectionSeq, ElectionState)>,
 }
@@ -121,6 +150,35 @@ impl Disk {
         self.snapshots.retain(|other| other.id != snapshot.id);
         self.snapshots.push(snapshot);
         self.snapshots.sort_by_key(|snapshot| snapshot.id.offset);
+    }
+
+    fn write_history(&mut self, write: &HistoryWrite) {
+        self.history = write.content;
+        self.log_version = write.log_version.unwrap_or(self.log_version);
+    }
+
+    fn log_state(&self) -> LogState {
+        LogState {
+            start_offset: self.log_start.offset,
+            end_offset: end_of(&self.durable_log),
+            epochs: self.epochs(),
+        }
+    }
+
+    /// Returns what a starting node reads from this disk, given its voters records.
+    fn stored_state(&self, voters: Vec<VotersRecord>) -> StoredState {
+        let first = self.durable_log.first().map(Batch::checksum);
+        StoredState {
+            election: self.durable_election,
+            log: self.log_state(),
+            log_start_epoch: self.log_start.epoch,
+            voters,
+            history: self.history,
+            log_version: self.log_version,
+            first_batch_fingerprint: first.map(|(_, first)| (first.epoch, first.crc)),
+            epoch_checksums: self.durable_log.iter().map(Batch::checksum).collect(),
+            holders: self.holders.clone(),
+        }
     }
 
     /// Returns the id and size of each snapshot, for `Raft::know_snapshots`.
@@ -224,6 +282,26 @@ pub struct Node {
     pub high_watermark: Option<Offset>,
     pub is_shut_down: bool,
     pub conflicts: u32,
+    /// The identity of the node's latest process, if it has ever started.
+    process: Option<Introduction>,
+    /// Whether the follower has dropped its first records, because it had to store the epoch in which
+    /// it joined first. It fetches them again after a backoff.
+    must_fetch_again: bool,
+}
+
+impl Node {
+    /// Queues the write of a batch that the core has appended, and reports its checksum.
+    fn append(&mut self, batch: Batch) {
+        let raft = self.raft.as_mut().expect("a running replica");
+        let (offset, checksum) = batch.checksum();
+        if offset == Offset(0) {
+            raft.set_first_batch_fingerprint(checksum.epoch, checksum.crc);
+        }
+        raft.on_control_batch(offset, checksum);
+        self.disk
+            .log_writes
+            .push_back(LogWrite::Append(raft.generation(), batch));
+    }
 }
 
 /// The details of an incoming request that are needed to route and check its response.
@@ -252,6 +330,9 @@ pub struct Message {
     /// server.
     pub known_as: NodeId,
     pub payload: Payload,
+    /// The identity and the stamp of the sender. A synthetic message has none, and is delivered as
+    /// if it came from a healthy peer.
+    pub sender: Option<(Introduction, SenderMetadata)>,
 }
 
 /// A set of simulated replicas and the network that connects them.
@@ -276,6 +357,8 @@ pub struct Cluster {
     pub preferred: Option<NodeId>,
     /// The number of Fetch requests that each replica is configured to keep in flight.
     pub pipeline_depth: usize,
+    /// Replicas whose messages arrive without an introduction and a stamp, like those of Kafka.
+    pub kafka_nodes: Vec<NodeId>,
     /// Replicas that `random_step` must not restart.
     pub dead: Vec<NodeId>,
     /// Every voters record appended so far, keyed by the `value` of the batch that represents it.
@@ -285,10 +368,6 @@ pub struct Cluster {
     next_token: u64,
     next_value: u64,
     seed: u64,
-}
-
-pub fn endpoint(id: NodeId) -> Endpoint {
-    endpoint_of(&format!("node{id}"))
 }
 
 pub fn endpoint_of(host: &str) -> Endpoint {
@@ -313,6 +392,7 @@ impl Cluster {
             is_tracing: true,
             preferred: None,
             pipeline_depth: 1,
+            kafka_nodes: Vec::new(),
             dead: Vec::new(),
             voters_records: BTreeMap::new(),
             first_voters: None,
@@ -354,8 +434,6 @@ impl Cluster {
     }
 
     fn config(&self, id: NodeId) -> Config {
-        let mut directory_id = DirectoryId::default();
-        directory_id.0[15] = u8::try_from(id).expect("small ids");
         Config {
             fetch_pipeline_depth: self.pipeline_depth,
             fetch_hw_linger_ms: 0,
@@ -366,12 +444,8 @@ impl Cluster {
             seed: self
                 .seed
                 .wrapping_mul(1000)
-                .wrapping_add(u64::from(directory_id.0[15])),
-            ..Config::with_defaults(
-                ReplicaKey { id, directory_id },
-                self.voter_set(),
-                self.home(id),
-            )
+                .wrapping_add(id.unsigned_abs().into()),
+            ..Config::with_defaults(key(id), self.voter_set(), self.home(id))
         }
     }
 
@@ -390,47 +464,85 @@ impl Cluster {
                 value: 1_000_000 * u64::from(epoch.unsigned_abs()) + base.unsigned_abs(),
             }
         };
-        let disk = Disk {
+        let former = self.nodes.get(&id);
+        let mut disk = Disk {
             durable_log: epochs.iter().enumerate().map(batch).collect(),
             durable_election: election,
+            number: former.map_or(0, |node| node.disk.number + 1),
             ..Disk::default()
         };
+        let config = self.config(id);
+        let stored = stored_state(&config, election, disk.log_state());
+        (disk.history, disk.holders) = (stored.history, stored.holders);
         let node = Node {
-            config: self.config(id),
+            config,
+            process: former.and_then(|node| node.process.clone()),
             disk,
             raft: None,
-            now: Instant::default(),
+            now: Instant(RESTART_NS),
             tokens: BTreeMap::new(),
             high_watermark: None,
             is_shut_down: false,
             conflicts: 0,
+            must_fetch_again: false,
         };
         self.network.retain(|m| m.from != id && m.to != id);
         self.nodes.insert(id, node);
     }
 
     pub fn start(&mut self, id: NodeId) {
+        self.close_connections_of_last_process(id);
         let node = self.nodes.get_mut(&id).expect("a replica");
-        let log = LogState {
-            start_offset: node.disk.log_start.offset,
-            end_offset: end_of(&node.disk.durable_log),
-            epochs: node.disk.epochs(),
+        let mut voters = records_in(&self.voters_records, &node.disk.durable_log);
+        if voters.is_empty()
+            && let Some(first) = &self.first_voters
+        {
+            voters.push(first.clone());
+            node.disk.log_version = node.disk.log_version.max(1);
+        }
+        let run = node
+            .process
+            .as_ref()
+            .map_or(first_start_id(), |last| last.start + 1);
+        let mut process =
+            Introduction::new(&node.config, new_process_start_id(node.disk.number, run));
+        if !voters.is_empty() {
+            process.voters.clear();
+        }
+        node.process = Some(process.clone());
+        let options = StartOptions::new(process, 1_000 + node.config.seed);
+        let stored = node.disk.stored_state(voters);
+        let store = |write: &HistoryWrite| {
+            node.disk.write_history(write);
+            true
         };
         let mut out = Outputs::new();
-        let election = node.disk.durable_election;
-        let mut voters = records_in(&self.voters_records, &node.disk.durable_log);
-        if voters.is_empty() {
-            voters.extend(self.first_voters.clone());
-        }
-        let config = node.config.clone();
-        let mut raft = Raft::with_voters(config, election, log, voters, node.now, &mut out);
-        raft.know_start_epoch(node.disk.log_start.epoch);
+        let mut raft = Raft::open(
+            node.config.clone(),
+            stored,
+            options,
+            store,
+            node.now,
+            &mut out,
+        );
         raft.know_snapshots(&node.disk.stored_snapshots());
         raft.plant_bug(chance::mutant_from_environment());
         node.raft = Some(raft);
         node.is_shut_down = false;
         node.high_watermark = None;
         self.carry_out(id, out, &[]);
+    }
+
+    /// Lets the other replicas notice that the last process of replica `id` has died a while ago.
+    fn close_connections_of_last_process(&mut self, id: NodeId) {
+        let Some(process) = self.nodes[&id].process.clone() else {
+            return;
+        };
+        for node in self.nodes.values_mut() {
+            if let Some(raft) = &mut node.raft {
+                raft.on_sender_left(Instant(node.now.0 - RESTART_NS), &process);
+            }
+        }
     }
 
     /// Crashes replica `id`, discarding its in-memory state.
@@ -498,6 +610,7 @@ impl Cluster {
                 id: asked.id,
                 known_as: asked.known_as,
                 payload,
+                sender: None,
             });
         }
     }
@@ -547,10 +660,7 @@ impl Cluster {
                     end_offset: Offset(appended.base_offset.0 + 1),
                     epoch: appended.epoch,
                 };
-                let generation = raft.generation();
-                let batch = Batch { meta, value };
-                let write = LogWrite::Append(generation, batch);
-                node.disk.log_writes.push_back(write);
+                node.append(Batch { meta, value });
                 self.trace_line(format!(
                     "{id} appends {} epoch {}",
                     meta.base_offset, meta.epoch
@@ -710,7 +820,8 @@ impl Cluster {
         true
     }
 
-    /// Runs the replicas in `among` until they are idle, without advancing any clock.
+    /// Runs the replicas in `among` until they are idle. The only time that passes is the backoff
+    /// of a follower that has just joined.
     ///
     /// The order is fixed: election state and log writes come first, then the oldest message.
     pub fn run(&mut self, among: &[NodeId]) {
@@ -720,10 +831,22 @@ impl Cluster {
             match self.network.iter().position(is_inside) {
                 _ if is_busy => {}
                 Some(index) => self.deliver(index),
+                None if among.iter().any(|id| self.wait_to_fetch_again(*id)) => {}
                 None => return,
             }
         }
         panic!("the replicas do not come to rest");
+    }
+
+    /// Lets the backoff of replica `id` pass if it has just joined. Returns whether it has.
+    fn wait_to_fetch_again(&mut self, id: NodeId) -> bool {
+        let node = self.nodes.get_mut(&id).expect("a replica");
+        let has_joined = std::mem::take(&mut node.must_fetch_again);
+        if has_joined {
+            let backoff_ms = 2 * node.config.retry_backoff_ms;
+            self.advance(id, backoff_ms);
+        }
+        has_joined
     }
 
     /// Immediately delivers a synthetic request to `to`, as if `from` had sent it. No replica waits
@@ -735,6 +858,7 @@ impl Cluster {
             id: RequestId(u64::MAX),
             known_as: to,
             payload: Payload::Request(request),
+            sender: None,
         });
         self.deliver(self.network.len() - 1);
     }
@@ -758,6 +882,7 @@ impl Cluster {
                     id,
                     known_as,
                     payload,
+                    sender: None,
                 });
             }
             Payload::Request(request) => {
@@ -775,23 +900,34 @@ impl Cluster {
                     vote,
                 };
                 node.tokens.insert(token, asked);
+                let (process, stamp) =
+                    self.arriving_sender(message.sender, sender_of(&request), to);
                 self.step(to, &[], |raft, now, out| {
-                    raft.on_request(now, token, &request, out);
+                    raft.on_peer_request(now, token, process.as_ref(), stamp, &request, out);
                 });
             }
-            Payload::Response(Response::FetchSnapshot(mut response), content) => {
-                response.bytes = content.len() as u64;
-                let response = Response::FetchSnapshot(response);
-                self.step(to, &content, |raft, now, out| {
-                    raft.on_response(now, known_as, id, &response, &[], out);
-                });
-            }
-            Payload::Response(response, batches) => {
-                let metas: Vec<BatchMeta> = batches.iter().map(|batch| batch.meta).collect();
-                let voters = records_in(&self.voters_records, &batches);
+            Payload::Response(..) if !self.is_running(to) => {}
+            Payload::Response(mut response, batches) => {
+                let mut records = &batches[..];
+                if let Response::FetchSnapshot(chunk) = &mut response {
+                    (chunk.bytes, records) = (batches.len() as u64, &[]);
+                }
+                let metas: Vec<BatchMeta> = records.iter().map(|batch| batch.meta).collect();
+                let voters = records_in(&self.voters_records, records);
+                let (process, stamp) = self.arriving_sender(message.sender, key(from), to);
                 self.step(to, &batches, |raft, now, out| {
-                    let from = known_as;
-                    raft.on_response_with_voters(now, from, id, &response, &metas, voters, out);
+                    if let Some(process) = &process {
+                        raft.on_introduced(now, known_as, process);
+                    }
+                    raft.on_peer_response(
+                        now,
+                        (known_as, id),
+                        stamp,
+                        &response,
+                        &metas,
+                        voters,
+                        out,
+                    );
                 });
             }
             Payload::Failure(failure) => {
@@ -802,15 +938,40 @@ impl Cluster {
         }
     }
 
+    /// Returns the identity and the stamp with which a message from `sender` arrives at replica `to`.
+    /// `sent` is what the sender has attached, which is nothing for a synthetic message.
+    fn arriving_sender(
+        &self,
+        sent: Option<(Introduction, SenderMetadata)>,
+        sender: ReplicaKey,
+        to: NodeId,
+    ) -> (Option<Introduction>, Option<SenderMetadata>) {
+        if self.kafka_nodes.contains(&sender.id) {
+            return (None, None);
+        }
+        if sent.is_some() {
+            return sent.unzip();
+        }
+        let (usual, stamp) = healthy_peer(self.raft(to), sender);
+        let own = self
+            .nodes
+            .get(&sender.id)
+            .and_then(|node| node.process.clone());
+        (
+            own.filter(|own| own.replica == sender).or(Some(usual)),
+            Some(stamp),
+        )
+    }
+
     fn post(&mut self, message: Message) {
         let is_lost = [message.from, message.to]
             .iter()
             .any(|id| self.cut_off.contains(id));
-        let line = describe_message(&message);
-        if is_lost {
-            self.trace_line(format!("{line} (lost)"));
-        } else {
-            self.trace_line(line);
+        if self.is_tracing && !is_idle_probe(&message) {
+            let fate = if is_lost { " (lost)" } else { "" };
+            self.trace_line(format!("{}{fate}", describe_message(&message)));
+        }
+        if !is_lost {
             self.network.push_back(message);
         }
     }
@@ -833,12 +994,15 @@ impl Cluster {
             );
         }
         let payload = Payload::Response(response, log);
+        let raft = node.raft.as_ref().expect("a running replica");
+        let sender = Some((raft.introduction().clone(), raft.sender_metadata()));
         self.post(Message {
             from,
             to,
             id,
             known_as: asked.known_as,
             payload,
+            sender,
         });
     }
 
@@ -846,18 +1010,40 @@ impl Cluster {
         for output in out {
             self.carry_out_one(id, output, fetched);
         }
+        let node = self.nodes.get_mut(&id).expect("a replica");
+        let raft = node.raft.as_mut().expect("a running replica");
+        if raft.stored_voter_table_version() < raft.holders_version() {
+            node.disk.holders = raft.holders();
+        }
+        let Some(write) = store_identity_files(raft, node.now) else {
+            return;
+        };
+        let joined_epoch = write.content.joined_epoch;
+        let has_joined = joined_epoch != node.disk.history.joined_epoch;
+        node.disk.write_history(&write);
+        if has_joined && raft.role() == Role::Follower {
+            node.must_fetch_again = true;
+            self.trace_line(format!(
+                "{id} stores that it joined in epoch {joined_epoch}"
+            ));
+        }
     }
 
     fn carry_out_one(&mut self, id: NodeId, output: Output, fetched: &[Batch]) {
         let node = self.nodes.get_mut(&id).expect("a replica");
-        let generation = node.raft.as_ref().map(Raft::generation).unwrap_or_default();
         match output {
             Output::Send {
                 to,
                 id: request_id,
                 request,
             } => {
-                node.disk.assert_may_leave(id, &request);
+                // A probe only asks who listens, and claims nothing about its sender.
+                if !is_probe_peer_id(to.id) {
+                    node.disk.assert_may_leave(id, &request);
+                }
+                let raft = node.raft.as_ref().expect("a running replica");
+                let stamp = raft.sender_metadata_for(&to, &request, None);
+                let sender = Some((raft.introduction().clone(), stamp));
                 let payload = Payload::Request(request);
                 self.post(Message {
                     from: id,
@@ -866,6 +1052,7 @@ impl Cluster {
                     id: request_id,
                     known_as: to.id,
                     payload,
+                    sender,
                 });
             }
             Output::Respond { token, response } => self.respond(id, token, response, Vec::new()),
@@ -938,8 +1125,7 @@ impl Cluster {
                     epoch,
                 };
                 let value = 1_000_000_000 + u64::from(epoch.0.unsigned_abs());
-                let write = LogWrite::Append(generation, Batch { meta, value });
-                node.disk.log_writes.push_back(write);
+                node.append(Batch { meta, value });
                 self.trace_line(format!(
                     "{id} appends {base_offset} epoch {epoch}: LeaderChange, granting {granting:?}"
                 ));
@@ -956,14 +1142,10 @@ impl Cluster {
                         end_offset: record.offset,
                         epoch,
                     };
-                    let write = LogWrite::Append(
-                        generation,
-                        Batch {
-                            meta,
-                            value: 1 << 61,
-                        },
-                    );
-                    node.disk.log_writes.push_back(write);
+                    node.append(Batch {
+                        meta,
+                        value: 1 << 61,
+                    });
                 }
                 let meta = BatchMeta {
                     base_offset: record.offset,
@@ -973,8 +1155,7 @@ impl Cluster {
                 // The epoch and offset identify a record, so they make the value unique.
                 let value = (1 << 62) + (u64::from(epoch.0.unsigned_abs()) << 32);
                 let value = value + record.offset.0.unsigned_abs();
-                let write = LogWrite::Append(generation, Batch { meta, value });
-                node.disk.log_writes.push_back(write);
+                node.append(Batch { meta, value });
                 let ids: Vec<_> = record.voters.voters().iter().map(|v| v.key.id).collect();
                 let target = record.reassignment.iter().flat_map(|known| &known.target);
                 let target: Vec<_> = target.map(|key| key.id).collect();
@@ -986,9 +1167,7 @@ impl Cluster {
             }
             Output::AppendFetched { count } => {
                 for batch in &fetched[..count] {
-                    node.disk
-                        .log_writes
-                        .push_back(LogWrite::Append(generation, *batch));
+                    node.append(*batch);
                 }
                 let first = fetched[0].meta.base_offset;
                 let end = fetched[count - 1].meta.end_offset;

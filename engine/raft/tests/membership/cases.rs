@@ -1,6 +1,7 @@
 //! Scenarios in which an incorrect membership rule would lose records, or stall a quorum that still
 //! has a live majority.
 
+use super::situations::{insist, reassign};
 use super::*;
 
 pub(super) fn settle(cluster: &mut Cluster, what: &str, is_done: impl Fn(&Cluster) -> bool) {
@@ -139,7 +140,9 @@ fn voter_with_an_uncommitted_removal_still_votes_in_elections() {
 fn voter_change_waits_for_the_previous_change() {
     let mut cluster = start(8);
     let first = leader(&cluster).expect("a leader");
-    introduce(&mut cluster);
+    settle(&mut cluster, "4 or 5 lags", |cluster| {
+        has_caught_up(cluster, first, 4) && has_caught_up(cluster, first, 5)
+    });
     let add = |cluster: &Cluster, id| VoterChange::Add(voter(cluster, id));
     let four = add(&cluster, 4);
     let five = add(&cluster, 5);
@@ -289,14 +292,10 @@ fn leader_transfers_leadership_before_its_removal() {
 #[test]
 fn cancel_reverts_a_reassignment_and_a_second_cancel_stops_the_revert() {
     let mut cluster = start(13);
-    introduce(&mut cluster);
-    let first = leader(&cluster).expect("a leader");
-    let before = voters_of(&cluster, first);
-    let target: Vec<ReplicaKey> = [4, 5, 6].map(|id| voter(&cluster, id).key).to_vec();
-    let asked = request(&mut cluster, first, |raft, now, out| {
-        raft.reassign_voters(now, &target, out)
-    });
-    asked.expect("a leader").expect("a reassignment");
+    let before = voters_of(&cluster, leader(&cluster).expect("a leader"));
+    // The reassignment cannot end before it is cancelled.
+    crash(&mut cluster, &[6]);
+    insist(&mut cluster, |cluster| reassign(cluster, &[4, 5, 6]));
     settle(&mut cluster, "no step", |cluster| {
         leader(cluster).is_some_and(|id| {
             let raft = cluster.raft(id);
@@ -304,11 +303,10 @@ fn cancel_reverts_a_reassignment_and_a_second_cancel_stops_the_revert() {
             record.voters.len() == 4 && raft.high_watermark() > Some(record.offset)
         })
     });
-    let now_leading = leader(&cluster).expect("a leader");
-    let cancelled = request(&mut cluster, now_leading, |raft, now, out| {
-        raft.cancel_reassignment(now, out)
+    insist(&mut cluster, |cluster| {
+        let id = leader(cluster).expect("a leader");
+        request(cluster, id, Raft::cancel_reassignment).expect("a running leader")
     });
-    cancelled.expect("a leader").expect("a cancel");
     settle(&mut cluster, "not back", |cluster| {
         leader(cluster).is_some_and(|id| {
             let record = cluster.raft(id).voters_record().expect("voters in the log");

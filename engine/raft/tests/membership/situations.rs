@@ -184,16 +184,15 @@ fn address_correction_keeps_the_reassignment_target() {
     insist(&mut cluster, |cluster| {
         reassign(cluster, &[first, second, 6])
     });
-    let mut moved = voter(&cluster, third);
-    moved.endpoint.host = "elsewhere".into();
-    insist(&mut cluster, |cluster| {
-        change_by(cluster, first, &VoterChange::Update(moved.clone()))
+    cluster.crash(third, 0, 0);
+    cluster.moved.insert(third, "elsewhere".to_owned());
+    cluster.configure(third);
+    cluster.start(third);
+    let moved = voter(&cluster, third);
+    settle(&mut cluster, "the log has the old address", |cluster| {
+        record_of(cluster, first).voters.get(third) == Some(&moved)
     });
     let record = record_of(&cluster, first);
-    assert_eq!(
-        record.voters.get(third).expect("a voter").endpoint,
-        moved.endpoint
-    );
     let target = &record.reassignment.as_ref().expect("it goes on").target;
     assert!(target.iter().any(|key| key.id == 6));
 }
@@ -217,10 +216,10 @@ fn replacement_disk_does_not_count_as_the_old_voter() {
         cluster.raft(third).log_end_offset() > Offset(0)
     });
     cut_off(&mut cluster, &[second, 4, 5, 6]);
-    let before = cluster.nodes[&first].high_watermark;
+    let appended = cluster.raft(first).log_end_offset();
     assert!(cluster.append(first));
     run_for(&mut cluster, first, 400);
-    assert_eq!(cluster.nodes[&first].high_watermark, before);
+    assert!(!is_committed(&cluster, first, appended));
 }
 
 /// Once a replacement disk fetches, the leader either resolves the node id to the new directory or
@@ -409,6 +408,33 @@ fn upgrade(cluster: &mut Cluster) -> Result<Offset, VoterChangeError> {
     asked.expect("a running leader")
 }
 
+/// A Kafka node does not introduce itself, so the leader must learn its address in another way.
+#[test]
+fn upgrade_waits_until_the_leader_knows_each_voter() {
+    let voters = [1, 2, 3];
+    let mut cluster = Cluster::new(&voters, 40);
+    cluster.kafka_nodes.push(3);
+    for id in voters {
+        cluster.add(id, &[], ElectionState::default());
+        cluster.start(id);
+    }
+    while leader(&cluster) != Some(1) {
+        cluster.timeout(1);
+        cluster.run(&voters);
+    }
+    // The first attempts make the voters store the new log version.
+    for _ in 0..20 {
+        assert!(upgrade(&mut cluster).is_err());
+        voters.iter().for_each(|id| cluster.advance(*id, 100));
+        cluster.run(&voters);
+    }
+    assert_eq!(
+        upgrade(&mut cluster),
+        Err(VoterChangeError::Unsupported(vec![3]))
+    );
+    insist(&mut cluster, upgrade);
+}
+
 /// Conformance 255. The leader crashes before or after the first voters record is replicated. The
 /// next leader either repeats the upgrade or finds it complete.
 #[test]
@@ -416,23 +442,9 @@ fn upgrade_from_static_to_dynamic_voters_survives_a_leader_crash() {
     for fetched in 0..6 {
         let mut cluster = start_configured(&[1, 2, 3], 40 + fetched);
         let first = leader(&cluster).expect("a leader");
-        let [second, third] = other_voters(&cluster, first)[..] else {
-            panic!("three voters")
-        };
+        let second = other_voters(&cluster, first)[0];
         let mut chance = Chance(fetched + 1);
-        let all_fetch = |cluster: &Cluster| {
-            let described = cluster.raft(first).describe(cluster.nodes[&first].now);
-            described.is_some_and(|one| one.voters.iter().all(|voter| voter.last_fetch.is_some()))
-        };
-        while !all_fetch(&cluster) {
-            random_step(&mut cluster, &mut chance, true);
-        }
-        let known = voter(&cluster, second);
-        cluster.step(first, &[], |raft, _, _| raft.on_voter_candidate(known));
-        let refused = upgrade(&mut cluster);
-        assert_eq!(refused, Err(VoterChangeError::Unsupported(vec![third])));
-        introduce(&mut cluster);
-        upgrade(&mut cluster).expect("all are known");
+        insist(&mut cluster, upgrade);
         for _ in 0..fetched * 8 {
             random_step(&mut cluster, &mut chance, true);
         }

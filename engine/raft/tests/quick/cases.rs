@@ -111,8 +111,6 @@ fn rejoining_isolated_voter_does_not_disrupt_the_leader() {
 fn slowly_catching_up_follower_starts_no_election() {
     let mut cluster = quorum(3, 1);
     cluster.crash(3, 0, 0);
-    // Give voter 3 a log with records that did not come from voter 1.
-    cluster.add(3, &[1, 1], ElectionState::default());
     for _ in 0..100 {
         cluster.append(1);
     }

@@ -60,9 +60,10 @@ fn open_with_config(
     };
     let stored = StoredState {
         voters: vec![record],
-        log_identity: Some((history, 0, 77)),
-        epoch_checksums: Some(Vec::new()),
-        ..StoredState::plain(election, log_state(&[(1, 0)], voters_offset + 1))
+        history,
+        election,
+        log: log_state(&[(1, 0)], voters_offset + 1),
+        ..StoredState::default()
     };
     let configured = VoterSet::new(configured.iter().map(to_voter).collect());
     let config = Config::with_defaults(key, configured, endpoint);
@@ -93,7 +94,7 @@ fn is_refused_at(
         id: 1,
         endpoint: endpoint(address),
     };
-    let stamp = caller.raft.sender_metadata_for(&to, &request, reached);
+    let stamp = Some(caller.raft.sender_metadata_for(&to, &request, reached));
     let token = callee.new_token();
     callee.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
     let response = callee.answer(token).expect("a response");
@@ -141,7 +142,7 @@ fn is_refused_at_old_address(mut caller: Replica, crcs: [Option<u32>; 2]) -> boo
         id: 1,
         endpoint: endpoint(1),
     };
-    let stamp = caller.raft.sender_metadata_for(&to, &request, Some(key(1)));
+    let stamp = Some(caller.raft.sender_metadata_for(&to, &request, Some(key(1))));
     let token = callee.new_token();
     callee.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
     callee.answer(token).expect("a response").error() == ErrorCode::INCONSISTENT_VOTER_SET
@@ -186,17 +187,9 @@ fn probe_names_the_listed_address_of_its_receiver_only_while_there_is_a_leader()
         endpoint: endpoint(1),
     };
     let names_address = |caller: &Replica| {
-        let stamp = caller.raft.sender_metadata_for(&to, &probe, Some(key(1)));
+        let stamp = Some(caller.raft.sender_metadata_for(&to, &probe, Some(key(1))));
         stamp.expect("a stamp").listed_address_checksum != 0
     };
-    let process = Introduction {
-        replica: to_voter(&CLONE[1]).key,
-        start: 1,
-        voters: Vec::new(),
-        endpoint: endpoint(12),
-        client_endpoint: None,
-    };
-    caller.raft.identify(caller.now, process, &[]);
     caller.elapse(100);
     assert!(names_address(&caller));
     (0..30).for_each(|_| caller.elapse(100));
@@ -260,7 +253,7 @@ fn sole_voter_stops_if_another_node_leads_its_log_in_its_epoch_or_a_later_one() 
             endpoint: endpoint(1),
         };
         let rival = open(ORIGINAL, 1, 8).elected();
-        let stamp = rival.raft.sender_metadata_for(&to, &request, None);
+        let stamp = Some(rival.raft.sender_metadata_for(&to, &request, None));
         let token = alone.new_token();
         alone.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
         assert_eq!(alone.raft.clone_evidence().is_some(), stops, "{epoch}");

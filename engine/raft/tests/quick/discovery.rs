@@ -31,14 +31,13 @@ fn start(id: NodeId, leader_id: Option<NodeId>, bootstrap: &[NodeId]) -> Replica
         endpoint: endpoint(*place),
     };
     config.bootstrap = bootstrap.iter().map(server).collect();
-    let mut replica = Replica::start(config, 1, leader_id, log_state(&[(1, 0)], 3));
-    let holders = [1, 2, 3].map(|id| Holder {
-        id,
-        directory_id: key(id).directory_id,
-        start: 1,
-    });
-    replica.act(|raft, now, _| raft.identify(now, process(id, 1, id), &holders));
-    replica
+    let mut stored = stored_state(&config, election(1, leader_id), log_state(&[(1, 0)], 3));
+    stored
+        .holders
+        .iter_mut()
+        .for_each(|holder| holder.start = 1);
+    let options = StartOptions::new(process(id, 1, id), GENERATED_HISTORY_ID);
+    Replica::open_with(config, stored, options)
 }
 
 fn take_probes(replica: &mut Replica) -> Vec<Probe> {
@@ -192,12 +191,8 @@ fn reported_voter_address_is_used_only_after_a_successful_probe() {
 fn new_disk_whose_log_names_only_its_former_directory_probes_the_configured_voters() {
     let former = ReplicaKey { id: 3, ..key(9) };
     for (sole_voter, expected) in [(former, vec![1, 2]), (key(3), Vec::new())] {
-        let election = ElectionState {
-            epoch: Epoch(1),
-            leader_id: None,
-            voted: None,
-        };
-        let mut stored = StoredState::plain(election, log_state(&[(1, 0)], 3));
+        let config = config(3, &[1, 2, 3]);
+        let mut stored = stored_state(&config, election(1, None), log_state(&[(1, 0)], 3));
         stored.voters = vec![VotersRecord {
             offset: Offset(1),
             voters: VoterSet::new(vec![Voter {
@@ -207,8 +202,7 @@ fn new_disk_whose_log_names_only_its_former_directory_probes_the_configured_vote
             order: vec![3],
             reassignment: None,
         }];
-        stored.process_identities = Some((process(3, 1, 3), Vec::new()));
-        let mut replica = Replica::open(config(3, &[1, 2, 3]), stored);
+        let mut replica = Replica::open(config, stored);
         replica.elapse(FETCH_TIMEOUT_MS);
         let probes = take_probes(&mut replica);
         let asked: Vec<Endpoint> = probes.into_iter().map(|one| one.0.endpoint).collect();

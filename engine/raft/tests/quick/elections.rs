@@ -67,11 +67,23 @@ fn vote_is_bound_to_the_candidates_directory_id() {
         let mut replica = Replica::restored(config(1, &[1, 2, 3]), election, log_state(&[], 0));
         let mut request = vote_request(2, 3, at(0, 0));
         request.replica.directory_id = DirectoryId([directory; 16]);
-        replica.vote(request).granted
+        let response = replica.request_from_kafka(&Request::Vote(request));
+        matches!(response, Some(Response::Vote(vote)) if vote.granted)
     };
     assert!(ask(ReplicaKey::of(2), 2) && ask(ReplicaKey::of(2), 9));
     assert!(ask(key(2), 2));
     assert!(!ask(key(2), 9) && !ask(key(2), 0), "another, and none");
+}
+
+/// The voter has forgotten which process got its vote, and a copy of the directory may be asking.
+#[test]
+fn restarted_voter_does_not_repeat_its_vote_to_a_process_with_a_start_id() {
+    let voted = ElectionState {
+        voted: Some(key(2)),
+        ..election(3, None)
+    };
+    let mut replica = Replica::restored(config(1, &[1, 2, 3]), voted, log_state(&[], 0));
+    assert!(!replica.vote(vote_request(2, 3, at(0, 0))).granted);
 }
 
 #[test]
@@ -182,7 +194,11 @@ fn peer_without_pre_vote_support_gets_a_real_vote_request() {
     let mut replica = Replica::voter(1, None, 3);
     replica.elapse(5_000);
     assert_eq!(replica.raft.role(), Role::Prospective);
-    let (from, id, _) = replica.take_sent().pop().expect("a pre-vote");
+    let (from, id, _) = replica
+        .take_sent()
+        .into_iter()
+        .rfind(|(.., request)| matches!(request, Request::Vote(_)))
+        .expect("a pre-vote");
     let failure = RequestFailure::UnsupportedVersion;
     replica.act(|raft, now, out| raft.on_request_failed(now, from, id, failure, out));
     assert_eq!(
@@ -230,7 +246,13 @@ fn response_with_the_maximum_epoch_is_rejected() {
 /// and reported as a conflict.
 #[test]
 fn second_leader_in_an_epoch_is_an_error_and_changes_nothing() {
+    // A leader that is known only from the disk may be from before a rollback of all voters.
+    let mut restarted = Replica::voter(2, Some(2), 3);
+    assert!(!restarted.begin(3, 2).error.is_none());
+    assert_eq!(restarted.raft.epoch(), Epoch(3));
+
     let mut follower = Replica::voter(2, Some(2), 3);
+    follower.answer_fetch(2, fetch_response(2, 2, Some(3)), &[]);
     assert_eq!(follower.begin(3, 2).error, ErrorCode::INVALID_REQUEST);
     assert_eq!(follower.end(3, 2, &[1]).error, ErrorCode::INVALID_REQUEST);
     assert_eq!(follower.raft.leader_id(), Some(2));

@@ -64,7 +64,7 @@ fn only_a_voter_fetch_with_a_matching_log_counts_towards_commit() {
     // A Fetch from an observer, without an id, or with the leader's own id acknowledges nothing.
     for id in [7, -1, 1] {
         let mut request = fetch_request(2, 2, at(4, 2));
-        request.replica.id = id;
+        request.replica = key(id);
         assert_eq!(leader.fetch(request), None, "parked");
     }
     assert_eq!(leader.raft.high_watermark(), None);

@@ -7,7 +7,7 @@ use quorate_raft::*;
 fn process(replica: ReplicaKey) -> Introduction {
     Introduction {
         replica,
-        start: 1,
+        start: first_start_id(),
         voters: vec![1, 2, 3],
         endpoint: endpoint(replica.id),
         client_endpoint: None,
@@ -15,11 +15,12 @@ fn process(replica: ReplicaKey) -> Introduction {
 }
 
 fn newcomer() -> Replica {
-    let mut stored = StoredState::plain(ElectionState::default(), log_state(&[], 0));
-    stored.bootstrap_policy = BootstrapPolicy::All;
-    stored.log_identity = Some((StoredHistory::default(), 0, 77));
-    stored.process_identities = Some((process(key(1)), Vec::new()));
-    Replica::open(config(1, &[1, 2, 3]), stored)
+    let options = StartOptions {
+        bootstrap_policy: BootstrapPolicy::All,
+        ..StartOptions::new(process(key(1)), GENERATED_HISTORY_ID)
+    };
+    Replica::open_with(config(1, &[1, 2, 3]), StoredState::default(), options)
+        .with_manual_identity_files()
 }
 
 /// Creates node 1 and elects it with the votes of nodes 2 and 3. Its voters record has not been
@@ -29,7 +30,7 @@ fn first_leader() -> Replica {
 }
 
 fn elect(mut leader: Replica) -> Replica {
-    let empty = leader.raft.sender_metadata();
+    let empty = Some(leader.raft.sender_metadata());
     for id in [2, 3] {
         leader.raft.on_introduced(leader.now, id, &process(key(id)));
     }
@@ -123,7 +124,7 @@ fn is_elected_again(
 #[test]
 fn vote_of_a_voter_with_an_empty_log_counts_only_in_a_unanimous_election() {
     let mut leader = first_leader();
-    let empty = newcomer().raft.sender_metadata();
+    let empty = Some(newcomer().raft.sender_metadata());
     assert!(!is_elected_again(&mut leader, &[2], empty));
     assert!(is_elected_again(&mut leader, &[2, 3], empty));
 }
@@ -151,7 +152,7 @@ fn rejected_node_of_an_unsupported_release_still_prevents_a_second_bootstrap() {
 #[test]
 fn leader_elected_mid_bootstrap_needs_all_voters_for_the_first_commit() {
     let mut leader = first_leader();
-    let stamp = leader.raft.sender_metadata();
+    let stamp = Some(leader.raft.sender_metadata());
     assert!(is_elected_again(&mut leader, &[2], stamp));
     let end = at(leader.raft.log_end_offset().0, leader.raft.epoch().0);
     fetch(&mut leader, key(2), end);
@@ -187,7 +188,7 @@ fn majority_with_empty_logs_never_bootstraps_while_a_voter_is_unresponsive() {
     const HOUR_MS: u64 = 3_600_000;
     const STEP_MS: u64 = 200;
     let mut node = newcomer();
-    let empty = node.raft.sender_metadata();
+    let empty = Some(node.raft.sender_metadata());
     let mut wins_with = |voters: &[NodeId]| {
         (0..HOUR_MS / STEP_MS).any(|_| {
             for id in voters {

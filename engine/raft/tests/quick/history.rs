@@ -7,12 +7,6 @@
 use crate::replica::*;
 use quorate_raft::*;
 
-/// The history id that the replica under test uses if it has to generate one.
-///
-/// The history id is a random id that all replicas of one log share, and that tells it apart from
-/// unrelated logs.
-const DRAWN: u64 = 77;
-
 fn stamp(id: u64) -> SenderMetadata {
     SenderMetadata {
         history_id: HistoryId {
@@ -24,14 +18,58 @@ fn stamp(id: u64) -> SenderMetadata {
     }
 }
 
-fn knowing(mut replica: Replica, id: u64, committed: i64) -> Replica {
-    let stored = StoredHistory {
+/// Starts node 1 with these voters, from a directory without stored holders. Its log holds offsets
+/// `0..end`, all from epoch 1.
+fn open_node(
+    voters: &[NodeId],
+    election: ElectionState,
+    end: i64,
+    history: StoredHistory,
+) -> Replica {
+    let epochs: &[(i32, i64)] = if end > 0 { &[(1, 0)] } else { &[] };
+    let stored = StoredState {
+        election,
+        log: log_state(epochs, end),
+        history,
+        ..StoredState::default()
+    };
+    Replica::open(config(1, voters), stored).with_manual_identity_files()
+}
+
+/// Starts voter 1 of three, which has stored the history `id` and the offset `committed`.
+fn voter(election: ElectionState, end: i64, id: u64, committed: i64) -> Replica {
+    let history = StoredHistory {
         history_id: stamp(id).history_id,
         committed_offset: Offset(committed),
         ..StoredHistory::default()
     };
-    replica.raft.load_history(stored, 0, DRAWN);
-    replica
+    open_node(&[1, 2, 3], election, end, history)
+}
+
+/// Creates voter 1 as the leader of epoch 2, in a log with the history `id`.
+fn leader(id: u64) -> Replica {
+    voter(election(1, None), 3, id, 0).elected()
+}
+
+/// Starts a sole voter with an empty log, which is restored from a backup unless `origin` is 0.
+fn sole_voter(origin: u64, id: u64) -> Replica {
+    let history = StoredHistory {
+        history_id: HistoryId {
+            restore_origin_id: origin,
+            id,
+        },
+        ..StoredHistory::default()
+    };
+    open_node(&[1], election(0, None), 0, history)
+}
+
+/// Returns the files of a node whose log has three records, of which one lists the voters `ids`.
+fn stored_with_voters(election: ElectionState, ids: &[NodeId]) -> StoredState {
+    StoredState {
+        voters: vec![record_of(ids)],
+        log_version: 1,
+        ..stored_state(&config(1, &[]), election, log_state(&[(1, 0)], 3))
+    }
 }
 
 fn process(replica: ReplicaKey, start: u64) -> Introduction {
@@ -64,7 +102,10 @@ fn record_of(ids: &[NodeId]) -> VotersRecord {
 /// that it can read.
 fn send(replica: &mut Replica, stamp: Option<SenderMetadata>, request: &Request) -> Response {
     let token = RequestToken(1_000 + replica.done.len() as u64);
-    replica.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, request, out));
+    let (process, _) = healthy_peer(&replica.raft, sender_of(request));
+    // A Kafka node sends neither.
+    let sender = stamp.and(Some(&process));
+    replica.act(|raft, now, out| raft.on_peer_request(now, token, sender, stamp, request, out));
     replica.answer(token).expect("a response")
 }
 
@@ -118,7 +159,7 @@ fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<SenderMetadata>; 2]) 
 
 #[test]
 fn request_from_an_unrelated_log_history_changes_no_state() {
-    let mut leader = knowing(Replica::leader(), 5, 0);
+    let mut leader = leader(5);
     let other = Some(stamp(6));
     assert_eq!(
         fetch(&mut leader, 2, other),
@@ -151,7 +192,7 @@ fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
         ..stamp(0)
     };
     for (stamp, end) in [(stamp(6), 3), (founding, 3), (stamp(5), 5)] {
-        let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+        let mut follower = voter(election(1, Some(2)), 3, 5, 0);
         respond(
             &mut follower,
             Some(stamp),
@@ -171,7 +212,7 @@ fn unsupported_stamp(id: u64) -> Option<SenderMetadata> {
 
 #[test]
 fn requests_of_an_unsupported_release_change_nothing_until_it_is_upgraded() {
-    let mut leader = knowing(Replica::leader(), 5, 0);
+    let mut leader = leader(5);
     let epoch = leader.raft.epoch();
     let refused = ErrorCode::INCONSISTENT_VOTER_SET;
     assert_eq!(fetch(&mut leader, 2, unsupported_stamp(5)), refused);
@@ -190,7 +231,7 @@ fn requests_of_an_unsupported_release_change_nothing_until_it_is_upgraded() {
 
 #[test]
 fn follower_takes_no_records_from_a_leader_of_an_unsupported_release() {
-    let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+    let mut follower = voter(election(1, Some(2)), 3, 5, 0);
     let response = fetch_response(2, 1, Some(5));
     let batches = [batch(3, 5, 1)];
     respond(&mut follower, unsupported_stamp(5), response, &batches);
@@ -204,7 +245,7 @@ fn follower_takes_no_records_from_a_leader_of_an_unsupported_release() {
 #[test]
 fn leader_without_a_history_id_cannot_truncate_committed_records_after_a_restart() {
     for (committed, truncations) in [(3, 0), (1, 1)] {
-        let mut follower = knowing(Replica::voter(2, Some(2), 3), 5, committed);
+        let mut follower = voter(election(2, Some(2)), 3, 5, committed);
         let response = FetchResponse {
             diverging: Some(at(1, 1)),
             ..fetch_response(2, 2, None)
@@ -217,7 +258,7 @@ fn leader_without_a_history_id_cannot_truncate_committed_records_after_a_restart
 
 #[test]
 fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
-    let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
+    let mut follower = voter(election(1, Some(2)), 3, 0, 0);
     let choosing = SenderMetadata {
         is_bootstrapping: true,
         ..stamp(0)
@@ -241,7 +282,7 @@ fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
 
 #[test]
 fn follower_stores_the_history_id_durably_and_the_committed_offset_lazily() {
-    let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
+    let mut follower = voter(election(1, Some(2)), 3, 0, 0);
     respond(
         &mut follower,
         Some(stamp(5)),
@@ -268,9 +309,9 @@ fn follower_stores_the_history_id_durably_and_the_committed_offset_lazily() {
 
 #[test]
 fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
-    let mut leader = knowing(Replica::voter(0, None, 0), 0, 0).elected();
+    let mut leader = voter(election(0, None), 0, 0, 0).elected();
     let announced = |leader: &Replica| {
-        let stamp = leader.raft.sender_metadata().expect("a stamp");
+        let stamp = leader.raft.sender_metadata();
         (stamp.history_id.id, stamp.is_bootstrapping)
     };
     let first = store(&mut leader).expect("a write").content;
@@ -280,18 +321,18 @@ fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
     fetch(&mut leader, 2, Some(stamp(0)));
     assert_eq!(announced(&leader), (0, true));
     store(&mut leader);
-    assert_eq!(announced(&leader), (DRAWN, false));
+    assert_eq!(announced(&leader), (GENERATED_HISTORY_ID, false));
 }
 
 #[test]
 fn leader_of_a_legacy_log_generates_a_history_id_only_if_all_voters_lack_an_id() {
     let none = Some(stamp(0));
     for (stamps, id) in [
-        ([none, none], DRAWN),
-        ([none, None], DRAWN),
+        ([none, none], GENERATED_HISTORY_ID),
+        ([none, None], GENERATED_HISTORY_ID),
         ([none, Some(stamp(5))], 5),
     ] {
-        let mut leader = knowing(Replica::leader(), 0, 0);
+        let mut leader = leader(0);
         fetch_for_a_while(&mut leader, stamps);
         assert_eq!(leader.raft.history_id().id, id, "{stamps:?}");
     }
@@ -299,7 +340,7 @@ fn leader_of_a_legacy_log_generates_a_history_id_only_if_all_voters_lack_an_id()
 
 #[test]
 fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version() {
-    let mut leader = knowing(Replica::leader(), 5, 0);
+    let mut leader = leader(5);
     let upgrade = |leader: &mut Replica| {
         for id in [2, 3] {
             let voter = Voter {
@@ -311,13 +352,7 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
         leader.raft.upgrade_voters(leader.now, &mut Outputs::new())
     };
     let waits_for = |ids: &[NodeId]| Err(VoterChangeError::Unsupported(ids.to_vec()));
-    let wanted = |leader: &Replica| {
-        leader
-            .raft
-            .sender_metadata()
-            .expect("a stamp")
-            .requested_log_version
-    };
+    let wanted = |leader: &Replica| leader.raft.sender_metadata().requested_log_version;
     let stored = Some(SenderMetadata {
         stored_log_version: 1,
         ..stamp(5)
@@ -351,7 +386,7 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
 
 #[test]
 fn parked_fetch_of_an_old_release_observer_is_answered_before_a_log_version_upgrade() {
-    let mut leader = knowing(Replica::leader(), 5, 0);
+    let mut leader = leader(5);
     let stored = Some(SenderMetadata {
         stored_log_version: 1,
         ..stamp(5)
@@ -406,18 +441,16 @@ fn static_voter_log_starting_with_a_snapshot_requires_a_newer_log_version() {
         start_offset: Offset(5),
         ..log_state(&[], 5)
     };
-    let mut voter = knowing(
-        Replica::start(config(1, &[1, 2, 3]), 1, None, restored),
-        0,
-        0,
-    );
+    let config = config(1, &[1, 2, 3]);
+    let stored = stored_state(&config, election(1, None), restored);
+    let mut voter = Replica::open(config, stored).with_manual_identity_files();
     assert_eq!(store(&mut voter).expect("a write").log_version, Some(1));
     assert_eq!(store(&mut voter), None);
 }
 
 #[test]
 fn voter_reports_a_log_version_only_after_persisting_it() {
-    let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+    let mut follower = voter(election(1, Some(2)), 3, 5, 0);
     let wanting = SenderMetadata {
         requested_log_version: 1,
         ..stamp(5)
@@ -428,13 +461,7 @@ fn voter_reports_a_log_version_only_after_persisting_it() {
         fetch_response(2, 1, Some(3)),
         &[],
     );
-    let stored = |follower: &Replica| {
-        follower
-            .raft
-            .sender_metadata()
-            .expect("a stamp")
-            .stored_log_version
-    };
+    let stored = |follower: &Replica| follower.raft.sender_metadata().stored_log_version;
     assert!(follower.raft.next_history_write(follower.now).is_some());
     follower.raft.on_history_written(follower.now, false);
     assert_eq!((stored(&follower), store(&mut follower)), (0, None));
@@ -451,15 +478,7 @@ fn reformatted_sole_voter_does_not_lead_while_its_old_quorum_contacts_it() {
         (9, 0, Role::Leader),
         (0, 6, Role::Leader),
     ] {
-        let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
-        let stored = StoredHistory {
-            history_id: HistoryId {
-                restore_origin_id,
-                id,
-            },
-            ..StoredHistory::default()
-        };
-        alone.raft.load_history(stored, 1, DRAWN);
+        let mut alone = sole_voter(restore_origin_id, id);
         alone.elapse(1);
         store(&mut alone);
         // An observer from another history does not make the leader resign.
@@ -483,26 +502,32 @@ fn reformatted_sole_voter_does_not_lead_while_its_old_quorum_contacts_it() {
 #[test]
 fn observer_votes_for_a_voter_whose_disk_was_replaced() {
     let process = |id, disk| process(key(id), new_process_start_id(disk, 1));
-    let record = record_of(&[2, 3, 4]);
-    let mut replica = Replica::voter(1, None, 3);
-    replica.act(|raft, now, out| {
-        let election = ElectionState::default();
-        let log = log_state(&[(1, 0)], 3);
-        *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
-        let stored = Holder {
-            id: 2,
-            directory_id: key(2).directory_id,
-            start: process(2, 7).start,
-        };
-        raft.identify(now, process(1, 1), &[stored]);
-        raft.on_introduced(now, 2, &process(2, 7));
-    });
+    let holder = Holder {
+        id: 2,
+        directory_id: key(2).directory_id,
+        start: process(2, 7).start,
+    };
+    let stored = StoredState {
+        holders: vec![holder],
+        ..stored_with_voters(election(0, None), &[2, 3, 4])
+    };
+    let mut replica = Replica::open(config(1, &[]), stored);
+    replica.raft.on_introduced(replica.now, 2, &process(2, 7));
     let mut vote = pre_vote_request(2, 1, at(3, 1));
     vote.replica = key(2);
     let token = RequestToken(9);
     let request = Request::Vote(vote);
     let sender = process(2, 8);
-    replica.act(|raft, now, out| raft.on_request_from(now, token, Some(&sender), &request, out));
+    replica.act(|raft, now, out| {
+        raft.on_peer_request(
+            now,
+            token,
+            Some(&sender),
+            Some(stamp(HISTORY_ID)),
+            &request,
+            out,
+        )
+    });
     let response = replica.answer(token);
     assert!(
         matches!(&response, Some(Response::Vote(vote)) if vote.granted),
@@ -512,9 +537,8 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
 
 #[test]
 fn sole_voter_of_a_legacy_log_waits_to_learn_the_history_id_from_observers() {
-    for (observer, id) in [(Some(stamp(5)), 5), (None, DRAWN)] {
-        let alone = Replica::start(config(1, &[1]), 1, None, log_state(&[(1, 0)], 3));
-        let mut alone = knowing(alone, 0, 0);
+    for (observer, id) in [(Some(stamp(5)), 5), (None, GENERATED_HISTORY_ID)] {
+        let mut alone = open_node(&[1], election(1, None), 3, StoredHistory::default());
         for _ in 0..6 {
             alone.elapse(500);
             store(&mut alone);
@@ -528,19 +552,12 @@ fn sole_voter_of_a_legacy_log_waits_to_learn_the_history_id_from_observers() {
 /// support pre-votes. Those epochs must not interrupt the real voters' election.
 #[test]
 fn epochs_of_a_wiped_voter_do_not_disrupt_an_election() {
-    let record = record_of(&[1, 2, 3]);
     let emptied = ReplicaKey { id: 2, ..key(9) };
-    let mut replica = Replica::voter(1, None, 3);
-    replica.act(|raft, now, out| {
-        let election = ElectionState {
-            epoch: Epoch(1),
-            ..ElectionState::default()
-        };
-        let log = log_state(&[(1, 0)], 3);
-        *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
-        raft.identify(now, process(key(1), 1), &[]);
-        raft.on_introduced(now, 2, &process(emptied, 1));
-    });
+    let stored = stored_with_voters(election(1, None), &[1, 2, 3]);
+    let mut replica = Replica::open(config(1, &[]), stored);
+    replica
+        .raft
+        .on_introduced(replica.now, 2, &process(emptied, 1));
     let epoch = replica.raft.epoch();
     let vote = VoteRequest {
         replica: emptied,
@@ -575,16 +592,14 @@ fn vote_from_an_empty_log_is_ignored_only_by_a_candidate_with_a_legacy_log() {
         (0, Some(Epoch(1)), Role::Candidate),
         (0, None, Role::Prospective),
     ] {
-        let mut replica = Replica::voter(1, None, 3);
-        let stored = StoredHistory {
+        let history = StoredHistory {
             joined_epoch: Epoch(joined_epoch),
             ..StoredHistory::default()
         };
-        replica.raft.load_history(stored, 0, DRAWN);
-        replica.act(|raft, now, _| {
-            raft.identify(now, process(key(1), 1), &[]);
-            raft.on_introduced(now, 2, &process(key(2), 1));
-        });
+        let mut replica = open_node(&[1, 2, 3], election(1, None), 3, history);
+        replica
+            .raft
+            .on_introduced(replica.now, 2, &process(key(2), 1));
         while replica.raft.role() != Role::Prospective {
             replica.elapse(100);
         }
@@ -610,32 +625,28 @@ fn vote_from_an_empty_log_is_ignored_only_by_a_candidate_with_a_legacy_log() {
 
 #[test]
 fn sole_voter_stores_its_history_id_before_its_first_record() {
-    let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
-    alone.raft.load_history(StoredHistory::default(), 1, DRAWN);
+    let config = config(1, &[1]);
+    let options = start_options(&config);
     let mut stored = None;
-    alone.raft.store_history_at_startup(alone.now, |write| {
+    let store = |write: &HistoryWrite| {
         stored = Some((write.content.history_id.id, write.needs_fsync));
         true
-    });
-    assert_eq!(stored, Some((DRAWN, true)));
-    assert_eq!(alone.raft.history_id().id, DRAWN);
+    };
+    let (empty, out) = (StoredState::default(), &mut Outputs::new());
+    let raft = Raft::open(config, empty, options, store, Instant(0), out);
+    assert_eq!(stored, Some((GENERATED_HISTORY_ID, true)));
+    assert_eq!(raft.history_id().id, GENERATED_HISTORY_ID);
+    assert_eq!(raft.log_end_offset(), Offset(0));
 }
 
 #[test]
 fn restored_sole_voter_does_not_lead_if_a_quorum_from_the_same_backup_contacts_it() {
-    let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
-    let history = |id| HistoryId {
-        restore_origin_id: 9,
-        id,
-    };
-    let stored = StoredHistory {
-        history_id: history(0),
-        ..StoredHistory::default()
-    };
-    alone.raft.load_history(stored, 1, DRAWN);
-    store(&mut alone);
+    let mut alone = sole_voter(9, 0);
     let peer = SenderMetadata {
-        history_id: history(5),
+        history_id: HistoryId {
+            restore_origin_id: 9,
+            id: 5,
+        },
         ..stamp(5)
     };
     let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
@@ -645,7 +656,7 @@ fn restored_sole_voter_does_not_lead_if_a_quorum_from_the_same_backup_contacts_i
 
 #[test]
 fn empty_replica_persists_the_leader_epoch_before_accepting_records() {
-    let mut follower = knowing(Replica::voter(4, Some(2), 0), 0, 0);
+    let mut follower = voter(election(4, Some(2)), 0, 0, 0);
     let serve = |follower: &mut Replica| {
         respond(
             follower,
@@ -669,26 +680,12 @@ fn empty_replica_persists_the_leader_epoch_before_accepting_records() {
 #[test]
 fn wiped_node_does_not_elect_itself_from_an_outdated_single_voter_set() {
     for (joined, leads) in [(4, false), (1, true)] {
-        let mut replica = Replica::voter(1, None, 3);
-        replica.act(|raft, now, out| {
-            let election = ElectionState {
-                epoch: Epoch(4),
-                ..ElectionState::default()
-            };
-            let log = log_state(&[(1, 0)], 3);
-            let records = vec![record_of(&[1])];
-
-            let stored = StoredHistory {
-                joined_epoch: Epoch(joined),
-                ..StoredHistory::default()
-            };
-            let stored = StoredState {
-                voters: records,
-                log_identity: Some((stored, 1, DRAWN)),
-                ..StoredState::plain(election, log)
-            };
-            *raft = Raft::open(config(1, &[]), stored, |_| false, now, out);
-        });
+        let mut stored = stored_with_voters(election(4, None), &[1]);
+        stored.history = StoredHistory {
+            joined_epoch: Epoch(joined),
+            ..StoredHistory::default()
+        };
+        let mut replica = Replica::open(config(1, &[]), stored);
         for _ in 0..20 {
             replica.elapse(1_000);
         }
@@ -701,10 +698,12 @@ fn wiped_node_does_not_elect_itself_from_an_outdated_single_voter_set() {
 #[test]
 fn voter_votes_for_an_unlisted_candidate_only_after_a_log_version_upgrade() {
     for (log_version, is_heard) in [(0, false), (1, true)] {
-        let mut voter = Replica::voter(1, None, 3);
-        voter
-            .raft
-            .load_history(StoredHistory::default(), log_version, DRAWN);
+        let config = config(1, &[1, 2, 3]);
+        let stored = StoredState {
+            log_version,
+            ..stored_state(&config, election(1, None), log_state(&[(1, 0)], 3))
+        };
+        let mut voter = Replica::open(config, stored);
         assert_eq!(voter.vote(vote_request(4, 3, at(9, 2))).granted, is_heard);
         assert_eq!(voter.begin(4, 3).error.is_none(), is_heard);
     }

@@ -5,6 +5,7 @@
 //! its invariants, and always sets its next deadline in the future. It does not check what else a
 //! malicious peer could achieve.
 
+use crate::common::peers::{FromPeer, open, store_identity_files};
 use quorate_raft::*;
 
 struct Chance(u64);
@@ -353,6 +354,7 @@ impl Victim {
                 self.raft.on_tick(self.now, &mut out);
             }
         }
+        store_identity_files(&mut self.raft, self.now);
         self.raft.finish_turn(self.now, &mut out);
         self.raft.check_invariants();
         let deadline = self.raft.next_deadline();
@@ -371,18 +373,20 @@ impl Victim {
 fn arbitrary_messages_never_crash_a_replica() {
     let mut roles = Vec::new();
     let mut replacements = 0;
-    for seed in 0..800 {
+    for seed in 0..2_000 {
         let mut chance = Chance(seed * 7_919 + 1);
         let voters = [1, 2, 3, 5][usize::try_from(seed % 4).unwrap()];
         let local = if seed % 7 == 0 { 6 } else { 1 };
         let mut out = Outputs::new();
-        let raft = Raft::new(
+        let raft = open(
             config(local, voters, seed),
-            ElectionState {
-                leader_id: (seed % 5 == 0).then_some(1),
-                ..ElectionState::default()
+            StoredState {
+                election: ElectionState {
+                    leader_id: (seed % 5 == 0).then_some(1),
+                    ..ElectionState::default()
+                },
+                ..StoredState::default()
             },
-            LogState::default(),
             Instant::default(),
             &mut out,
         );

@@ -25,19 +25,28 @@ fn process(id: NodeId, directory: u8, start: u64) -> Introduction {
 /// Returns the identity that the legitimate process of voter `id` sends when it connects. Its
 /// directory matches `key(id)`.
 fn rightful(id: NodeId) -> Introduction {
-    process(id, u8::try_from(id).unwrap(), 1)
+    process(id, u8::try_from(id).unwrap(), first_start_id())
 }
 
-/// Creates node 1 as the leader of epoch 2, with log end offset 4 and identity checks enabled.
+/// Starts voter 1 with three records of epoch 1, and with these stored holders.
+fn voter(epoch: i32, leader_id: Option<NodeId>, holders: &[Holder]) -> Replica {
+    let config = config(1, &[1, 2, 3]);
+    let mut stored = stored_state(&config, election(epoch, leader_id), log_state(&[(1, 0)], 3));
+    stored.holders = holders.to_vec();
+    Replica::open(config, stored).with_manual_identity_files()
+}
+
+/// Creates node 1 as the leader of epoch 2, with log end offset 4.
 fn leader() -> Replica {
-    let mut leader = Replica::leader();
-    leader.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
-    leader
+    Replica::leader().with_manual_identity_files()
 }
 
 fn send(replica: &mut Replica, token: u64, sender: &Introduction, request: &Request) -> Response {
     let token = RequestToken(1_000 + token);
-    replica.act(|raft, now, out| raft.on_request_from(now, token, Some(sender), request, out));
+    let (_, stamp) = healthy_peer(&replica.raft, sender.replica);
+    replica.act(|raft, now, out| {
+        raft.on_peer_request(now, token, Some(sender), Some(stamp), request, out)
+    });
     replica.answer(token).expect("it is answered")
 }
 
@@ -75,11 +84,14 @@ fn elapse_with(replica: &mut Replica, ms: u64, ids: &[NodeId]) {
     }
 }
 
-/// Simulates all voters persisting the leader's table of voter identities: completes the leader's
-/// own write, and accepts its pending BeginQuorumEpoch requests.
+/// Lets the leader and voter 3 persist the table of voter identities: completes the leader's own
+/// write, and accepts its pending BeginQuorumEpoch requests. Voter 2 stays silent.
 fn store_and_answer(replica: &mut Replica) {
     let version = replica.raft.holders_version();
     replica.raft.on_holders_stored(version);
+    replica
+        .done
+        .retain(|output| !matches!(output, Output::Send { to, .. } if to.id == 2));
     replica.answer_all(|request| match request {
         Request::BeginQuorumEpoch(begin) => Some(Response::BeginQuorumEpoch(EpochResponse {
             error: ErrorCode::NONE,
@@ -198,8 +210,7 @@ fn restarted_process_that_lost_acknowledged_records_is_refused() {
 
 #[test]
 fn vote_is_not_granted_again_to_another_process_with_the_same_directory_id() {
-    let mut voter = Replica::voter(1, None, 3);
-    voter.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
+    let mut voter = voter(1, None, &[]);
     assert!(vote(&mut voter, &rightful(2), 3).granted);
     assert!(vote(&mut voter, &rightful(2), 3).granted, "asked again");
     voter.elapse(FETCH_TIMEOUT_MS);
@@ -209,13 +220,12 @@ fn vote_is_not_granted_again_to_another_process_with_the_same_directory_id() {
 
 #[test]
 fn impostor_candidate_changes_neither_vote_nor_epoch() {
-    let mut voter = Replica::voter(1, None, 3);
     let known = Holder {
         id: 2,
         directory_id: DirectoryId([2; 16]),
-        start: 1,
+        start: first_start_id(),
     };
-    voter.act(|raft, now, _| raft.identify(now, rightful(1), &[known]));
+    let mut voter = voter(1, None, &[known]);
     let answer = vote(&mut voter, &process(2, 9, 7), 5);
     assert_eq!(answer.error, ErrorCode::INVALID_VOTER_KEY);
     assert_eq!(voter.raft.epoch(), Epoch(1));
@@ -241,16 +251,32 @@ fn process_with_a_different_voter_list_is_refused_and_not_told_the_leader() {
     assert_eq!(refused.unwrap().voters, [2]);
 }
 
+/// Grants the votes that `candidate` has requested, as the processes that it has last reached.
+fn grant_votes(candidate: &mut Replica) {
+    for (from, id, request) in candidate.take_sent() {
+        if let Request::Vote(vote) = request {
+            let (_, stamp) = healthy_peer(&candidate.raft, key(from));
+            let response = granted_vote(vote.epoch.0);
+            candidate.act(|raft, now, out| {
+                raft.on_peer_response(
+                    now,
+                    (from, id),
+                    Some(stamp),
+                    &response,
+                    &[],
+                    Vec::new(),
+                    out,
+                );
+            });
+        }
+    }
+}
+
 /// Creates a candidate in epoch 2 that has requested votes from voters 2 and 3.
 fn candidate(holders: &[Holder]) -> Replica {
-    let mut candidate = Replica::voter(1, None, 3);
-    let holders = holders.to_vec();
-    candidate.act(|raft, now, _| raft.identify(now, rightful(1), &holders));
+    let mut candidate = voter(1, None, holders);
     candidate.elapse(5_000);
-    candidate.answer_all(|request| match request {
-        Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
-        _ => None,
-    });
+    grant_votes(&mut candidate);
     assert_eq!(candidate.raft.role(), Role::Candidate);
     candidate
 }
@@ -260,7 +286,7 @@ fn votes_of_impostors_and_of_processes_with_different_voter_lists_are_ignored() 
     let known = Holder {
         id: 2,
         directory_id: DirectoryId([2; 16]),
-        start: 1,
+        start: first_start_id(),
     };
     let mut candidate = candidate(&[known]);
     let lone = Introduction {
@@ -273,10 +299,7 @@ fn votes_of_impostors_and_of_processes_with_different_voter_lists_are_ignored() 
             raft.on_introduced(now, *peer, process);
         }
     });
-    candidate.answer_all(|request| match request {
-        Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
-        _ => None,
-    });
+    grant_votes(&mut candidate);
     assert_eq!(candidate.raft.role(), Role::Candidate);
     assert_eq!(candidate.raft.refused_peers().count(), 2);
 }
@@ -286,26 +309,22 @@ fn vote_of_a_restarted_voter_with_an_unchanged_directory_id_counts() {
     let known = Holder {
         id: 2,
         directory_id: DirectoryId([2; 16]),
-        start: 1,
+        start: first_start_id(),
     };
     let mut candidate = candidate(&[known]);
     let restarted = process(2, 2, 8);
     candidate.act(|raft, now, _| raft.on_introduced(now, 2, &restarted));
-    candidate.answer_all(|request| match request {
-        Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
-        _ => None,
-    });
+    grant_votes(&mut candidate);
     assert_eq!(candidate.raft.role(), Role::Leader);
 }
 
 #[test]
 fn follower_uses_the_leaders_voter_identity_table_once_it_is_stored() {
-    let mut follower = Replica::voter(2, Some(3), 3);
-    follower.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
+    let mut follower = voter(2, Some(3), &[]);
     let holders = vec![Holder {
         id: 2,
         directory_id: DirectoryId([2; 16]),
-        start: 1,
+        start: first_start_id(),
     }];
     let begin = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
         voter: Some(ReplicaKey::of(1)),
@@ -331,10 +350,9 @@ fn startup_deletes_the_stored_identity_of_a_removed_voter() {
         let holders = ids.map(|id| Holder {
             id,
             directory_id: key(id).directory_id,
-            start: 1,
+            start: first_start_id(),
         });
-        let mut replica = Replica::voter(1, None, 3);
-        replica.act(|raft, now, _| raft.identify(now, rightful(1), &holders));
+        let replica = voter(1, None, &holders);
         let stored = replica.raft.stored_voter_table_version();
         assert_eq!(replica.raft.holders_version() > stored, must_store);
     }
@@ -394,8 +412,7 @@ fn duplicate_process_is_declared_a_clone_only_if_the_original_is_proven_alive() 
 #[test]
 fn clone_rejection_from_a_stale_leader_does_not_stop_the_process() {
     for (epoch, is_clone) in [(1, false), (2, true)] {
-        let mut follower = Replica::voter(2, Some(3), 3);
-        follower.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
+        let mut follower = voter(2, Some(3), &[]);
         let response = FetchResponse {
             error: ErrorCode::DUPLICATE_VOTER,
             ..fetch_response(3, epoch, None)

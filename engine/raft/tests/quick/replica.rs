@@ -1,6 +1,7 @@
 //! A harness that drives a single replica with synthetic messages, and builders for those messages.
 #![allow(dead_code)]
 
+pub use crate::common::peers::*;
 use quorate_raft::*;
 
 /// A single Raft core with a manual clock, and a disk whose writes complete immediately by default.
@@ -14,26 +15,14 @@ pub struct Replica {
     pub is_stalled: bool,
     /// Whether the write that makes a won election durable stays pending.
     pub delays_victory: bool,
-}
-
-pub fn endpoint(id: NodeId) -> Endpoint {
-    Endpoint {
-        host: format!("node{id}").into(),
-        port: 9093,
-    }
+    /// Whether the history file and the table of the voters' processes are written at once.
+    pub stores_identity_files: bool,
 }
 
 pub fn at(offset: i64, epoch: i32) -> OffsetAndEpoch {
     OffsetAndEpoch {
         offset: Offset(offset),
         epoch: Epoch(epoch),
-    }
-}
-
-pub fn key(id: NodeId) -> ReplicaKey {
-    ReplicaKey {
-        id,
-        directory_id: DirectoryId([u8::try_from(id).unwrap(); 16]),
     }
 }
 
@@ -83,29 +72,23 @@ impl Replica {
     }
 
     pub fn start(config: Config, epoch: i32, leader_id: Option<NodeId>, log: LogState) -> Self {
-        let election = ElectionState {
-            epoch: Epoch(epoch),
-            leader_id,
-            voted: None,
-        };
-        Self::restored(config, election, log)
+        Self::restored(config, election(epoch, leader_id), log)
     }
 
     pub fn restored(config: Config, election: ElectionState, log: LogState) -> Self {
-        let now = Instant::default();
-        let mut out = Outputs::new();
-        let raft = Raft::new(config, election, log, now, &mut out);
-        Self::settled(raft, now, out)
+        let stored = stored_state(&config, election, log);
+        Self::open(config, stored)
     }
 
     pub fn open(config: Config, stored: StoredState) -> Self {
-        let now = Instant::default();
-        let mut out = Outputs::new();
-        let raft = Raft::open(config, stored, |_| true, now, &mut out);
-        Self::settled(raft, now, out)
+        let options = start_options(&config);
+        Self::open_with(config, stored, options)
     }
 
-    fn settled(raft: Raft, now: Instant, out: Outputs) -> Self {
+    pub fn open_with(config: Config, stored: StoredState, options: StartOptions) -> Self {
+        let now = Instant::default();
+        let mut out = Outputs::new();
+        let raft = Raft::open(config, stored, options, |_| true, now, &mut out);
         let mut replica = Self {
             raft,
             now,
@@ -113,8 +96,10 @@ impl Replica {
             done: Vec::new(),
             is_stalled: false,
             delays_victory: false,
+            stores_identity_files: false,
         };
         replica.settle(out);
+        replica.stores_identity_files = true;
         replica
     }
 
@@ -122,6 +107,12 @@ impl Replica {
     /// and its LeaderChange record at offset 3.
     pub fn leader() -> Self {
         Self::voter(1, None, 3).elected()
+    }
+
+    /// Leaves the writes of the history file and of the table of the voters' processes to the test.
+    pub fn with_manual_identity_files(mut self) -> Self {
+        self.stores_identity_files = false;
+        self
     }
 
     pub fn elected(self) -> Self {
@@ -167,6 +158,9 @@ impl Replica {
                     other => self.done.push(other),
                 }
             }
+            if self.stores_identity_files {
+                store_identity_files(&mut self.raft, self.now);
+            }
             self.raft.finish_turn(self.now, &mut next);
             self.raft.check_invariants();
             if next.is_empty() {
@@ -197,6 +191,13 @@ impl Replica {
         let token = self.new_token();
         self.act(|raft, now, out| raft.on_request(now, token, &request, out));
         token
+    }
+
+    /// Delivers the request of a Kafka node, which neither introduces itself nor sends a stamp.
+    pub fn request_from_kafka(&mut self, request: &Request) -> Option<Response> {
+        let token = self.new_token();
+        self.act(|raft, now, out| raft.on_peer_request(now, token, None, None, request, out));
+        self.answer(token)
     }
 
     /// Returns the response to the request `token`, or `None` if the replica has not responded yet.
@@ -309,6 +310,15 @@ impl Replica {
         truncations
             .filter(|output| matches!(output, Output::Truncate { .. }))
             .count()
+    }
+}
+
+/// Returns the election state of a replica that has not voted in `epoch`.
+pub fn election(epoch: i32, leader_id: Option<NodeId>) -> ElectionState {
+    ElectionState {
+        epoch: Epoch(epoch),
+        leader_id,
+        voted: None,
     }
 }
 

@@ -8,6 +8,9 @@
 //! REWRITE=1 cargo test -p quorate-raft --test quick scenarios::
 //! ```
 //!
+//! All identity guards are active, as on a node. The trace omits discovery probes, and the responses
+//! to them that name no leader.
+//!
 //! In the commands below, replicas are named by id, and brackets mark optional arguments.
 //!
 //! # Setup and lifecycle
@@ -63,7 +66,7 @@
 //! # Output
 //!
 //! - `state [1,2]` prints the replicas' states, and `log 1` a summary of one log.
-//! - `due 1` prints the time until the next deadline of 1.
+//! - `due 1` prints the time until the next deadline of 1, apart from that of discovery.
 //! - `quietly` before any command suppresses its trace.
 
 use crate::common::messages::{answers, parse_request, parse_response};
@@ -86,9 +89,13 @@ fn scenario_files_produce_their_expected_output() {
     assert!(paths.len() >= 12, "scenarios are missing");
     let rewrite = std::env::var_os("REWRITE").is_some();
     let mut differing = Vec::new();
+    let mut broken = Vec::new();
     for path in paths {
         let recorded = std::fs::read_to_string(&path).expect("a scenario");
-        let played = play(&recorded);
+        let Ok(played) = std::panic::catch_unwind(|| play(&recorded)) else {
+            broken.push(path);
+            continue;
+        };
         if played != recorded && rewrite {
             std::fs::write(&path, &played).expect("testdata can be written");
         } else if played != recorded {
@@ -105,6 +112,7 @@ fn scenario_files_produce_their_expected_output() {
             path.display()
         );
     }
+    assert!(broken.is_empty(), "a command has failed in {broken:?}");
     assert!(
         differing.is_empty(),
         "run with REWRITE=1 and review the difference"
@@ -232,7 +240,7 @@ fn command(cluster: &mut Cluster, words: &[&str]) {
         }
         "configure" => each(cluster, argument, Cluster::configure),
         "due" => each(cluster, argument, |cluster, id| {
-            let due = cluster.raft(id).next_deadline();
+            let due = cluster.raft(id).next_protocol_deadline();
             let in_ms = due.map(|due| due.ms_since(cluster.nodes[&id].now));
             let line = format!("{id} is due in {} ms", option(in_ms));
             cluster.trace.push(line);
@@ -434,7 +442,8 @@ fn answer(cluster: &mut Cluster, text: &str, answer: &[&str]) {
     let (from, to) = parse_link(text);
     let (response, records) = parse_response(answer);
     let is_asked = |message: &Message| {
-        let is_way = message.from == to && message.to == from;
+        let is_way =
+            message.from == to && message.to == from && !is_probe_peer_id(message.known_as);
         matches!(&message.payload, Payload::Request(request) if answers(request, &response))
             && is_way
     };
@@ -444,6 +453,7 @@ fn answer(cluster: &mut Cluster, text: &str, answer: &[&str]) {
         from,
         to,
         payload: Payload::Response(response, records),
+        sender: None,
         ..asked.expect("it is there")
     });
     cluster.deliver(cluster.network.len() - 1);

@@ -10,20 +10,13 @@ use quorate_raft::*;
 /// A stamp is the metadata on each Raft message that identifies the sender's log and the formats
 /// that it can read.
 fn follower(has_fast_failure_detection: bool, stamp: Option<SenderMetadata>) -> Replica {
-    let mut replica = Replica::voter(3, Some(2), 2);
-    let election = ElectionState {
-        epoch: Epoch(3),
-        leader_id: Some(2),
-        voted: None,
-    };
-    let stored = StoredState {
+    let config = config(1, &[1, 2, 3]);
+    let stored = stored_state(&config, election(3, Some(2)), log_state(&[(1, 0)], 2));
+    let options = StartOptions {
         has_fast_failure_detection,
-        ..StoredState::plain(election, log_state(&[(1, 0)], 2))
+        ..start_options(&config)
     };
-    replica.done.clear();
-    replica.act(|raft, now, out| {
-        *raft = Raft::open(config(1, &[1, 2, 3]), stored, |_| true, now, out)
-    });
+    let mut replica = Replica::open_with(config, stored, options);
     let out = respond(&mut replica, stamp, &[]);
     replica.settle(out);
     replica

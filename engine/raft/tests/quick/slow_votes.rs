@@ -5,7 +5,7 @@
 //! flush time to each log write, and four flushes to each election state and each new epoch in the
 //! log.
 
-use crate::replica::config;
+use crate::replica::{FromPeer, config, open, store_identity_files};
 use quorate_raft::*;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};
@@ -83,9 +83,7 @@ impl Quorum {
                 ..config(*id, &ids)
             };
             let mut out = Outputs::new();
-            let election = ElectionState::default();
-            let log = LogState::default();
-            let raft = Raft::new(config, election, log, Instant(0), &mut out);
+            let raft = open(config, StoredState::default(), Instant(0), &mut out);
             quorum.nodes.push(Node {
                 raft: Some(raft),
                 unsaved: VecDeque::new(),
@@ -119,6 +117,8 @@ impl Quorum {
             let raft = self.nodes[node].raft.as_ref().expect("it runs");
             let generation = raft.generation();
             match output {
+                // No voter moves, so discovery has nothing to find.
+                Output::Send { to, .. } if is_probe_peer_id(to.id) => {}
                 Output::Send { to, id, request } => {
                     let other = usize::try_from(to.id - 1).expect("voters only");
                     self.schedule(TRAVEL, Event::Request(node, other, id, request));
@@ -182,6 +182,7 @@ impl Quorum {
         let mut out = Outputs::new();
         if let Some(raft) = &mut self.nodes[node].raft {
             act(raft, now, &mut out);
+            store_identity_files(raft, now);
             raft.finish_turn(now, &mut out);
             self.carry_out(node, out);
         }

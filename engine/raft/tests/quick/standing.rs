@@ -21,15 +21,10 @@ fn stamp(id: u64) -> SenderMetadata {
 /// Starts replica `id` under the leader of epoch 2. Its log has history 5 and ends at offset 10,
 /// and the records before offset 8 are known to be committed.
 fn started(id: NodeId) -> Replica {
-    let log = log_state(&[(1, 0)], 10);
-    let mut replica = Replica::start(config(id, &[1, 2, 3]), 2, Some(LEADER), log);
-    let stored = StoredHistory {
-        history_id: stamp(5).history_id,
-        committed_offset: Offset(8),
-        ..StoredHistory::default()
-    };
-    replica.raft.load_history(stored, 0, 77);
-    replica
+    let config = config(id, &[1, 2, 3]);
+    let mut stored = stored_state(&config, election(2, Some(LEADER)), log_state(&[(1, 0)], 10));
+    stored.history.committed_offset = Offset(8);
+    Replica::open(config, stored)
 }
 
 fn following(id: NodeId) -> Replica {

@@ -113,8 +113,8 @@ impl Broker {
         }
         // Only nodes introduce themselves, and only they need an introduction in return.
         let is_asked = kind == ListenerKind::Controller && !request.process.is_empty();
-        if let Some(own) = replica.raft().introduction().filter(|_| is_asked) {
-            let mut own = process_to_wire(own);
+        if is_asked {
+            let mut own = process_to_wire(replica.raft().introduction());
             if let Some(guard) = self.access_control_if_peer(requester.origin) {
                 own.client_listeners = guard.own_listeners();
                 own.security_files = guard.reported_files();

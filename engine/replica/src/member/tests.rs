@@ -19,8 +19,8 @@ use quorate_net::connection_set::ConnectionId;
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{
-    Config, DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, Introduction, LeaderInfo,
-    LogState, NodeId, Offset, Outputs, Raft, ReplicaKey, Request, RequestId, Response,
+    Config, DirectoryId, Endpoint, Epoch, ErrorCode, Introduction, LeaderInfo, NodeId, Offset,
+    Outputs, Raft, ReplicaKey, Request, RequestId, Response, StartOptions, StoredState,
     VoteResponse, Voter, VoterSet,
 };
 use quorate_storage::sim_disk::SimDisk;
@@ -108,10 +108,9 @@ impl Harness {
         let log = LogConfig::new("/log-0".into(), [7; 16]);
         let log = open_log(SimDisk::new(), log, Epoch(0)).expect("an empty log");
         let mut outputs = Outputs::new();
-        let election = ElectionState::default();
-        let state = LogState::default();
-        let mut raft = Raft::new(config, election, state, now.instant, &mut outputs);
-        raft.identify(now.instant, own, &[]);
+        let options = StartOptions::new(own, 1);
+        let stored = StoredState::default();
+        let raft = Raft::open(config, stored, options, |_| true, now.instant, &mut outputs);
         let identity = Identity {
             node_id: 1,
             directory_id: DirectoryId([1; 16]),
@@ -178,6 +177,33 @@ impl Harness {
         while let Some(work) = self.member.next_work(self.now) {
             self.carry_out(work);
         }
+        self.store_history();
+    }
+
+    /// Completes the write of the history file, if one is due.
+    fn store_history(&mut self) {
+        if self
+            .member
+            .replica
+            .next_history_file_write(self.now)
+            .is_some()
+        {
+            let stored = self.member.on_history_file_written(self.now, Ok(()));
+            stored.expect("a healthy disk");
+        }
+    }
+
+    /// Delivers the response of a peer, which has the same stamp as this member.
+    fn receive_response(
+        &mut self,
+        from: NodeId,
+        id: RequestId,
+        response: &Response,
+        records: &Bytes,
+    ) {
+        let replica = &mut self.member.replica;
+        let stamp = Some(replica.raft().sender_metadata());
+        replica.on_stamped_response(self.now, (from, id), stamp, response, records);
     }
 
     fn carry_out(&mut self, work: Work) {
@@ -197,8 +223,7 @@ impl Harness {
                     },
                     granted: true,
                 });
-                let replica = &mut self.member.replica;
-                replica.on_response(now, to.id, id, &granted, &Bytes::new());
+                self.receive_response(to.id, id, &granted, &Bytes::new());
             }
             Work::Log(LogCommand::Append(batch)) => {
                 self.appended = batch.end_offset;

@@ -69,12 +69,6 @@ impl<R> CatchUpThrottle<R> {
         }
     }
 
-    pub(crate) fn set_rate(&mut self, bytes_per_s: u64) {
-        self.rate_limiter = Pacer::new(bytes_per_s, CREDIT_PER_APPENDED_BYTE);
-        self.pace.set_rate_max(bytes_per_s);
-        self.consecutive_slow_flushes = None;
-    }
-
     fn record_flush_duration(&mut self, nanos: u64) {
         if let Some(slow) = &mut self.consecutive_slow_flushes {
             *slow = if nanos < LOCAL_DISK_FLUSH_THRESHOLD_NS {

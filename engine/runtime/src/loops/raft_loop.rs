@@ -587,7 +587,8 @@ impl RaftLoop {
         if self.peers.needs_flush() {
             if self.peers.needs_compatibility_stamp() {
                 let raft = self.quorum_member.replica.raft();
-                self.peers.set_compatibility_stamp(raft.sender_metadata());
+                self.peers
+                    .set_compatibility_stamp(Some(raft.sender_metadata()));
                 self.peers.set_listed_addresses(raft);
             }
             self.peers.flush(ring, now.instant);

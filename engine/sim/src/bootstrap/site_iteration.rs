@@ -243,7 +243,7 @@ impl BootstrapSim<'_> {
         }
         let sender = (
             Arc::clone(&own.node.process_identity),
-            raft.sender_metadata(),
+            Some(raft.sender_metadata()),
         );
         // A probe's connection also asks for the voters, whose addresses count once the response
         // shows that both nodes belong to one quorum.

@@ -82,7 +82,7 @@ impl BootstrapSim<'_> {
         // A real link knows the process from its handshake.
         let reached = self.reach(host, &to.endpoint);
         let reached = reached.map(|found| self.hosts[found].node.process_identity.replica);
-        let stamp = raft.sender_metadata_for(to, &request, reached);
+        let stamp = Some(raft.sender_metadata_for(to, &request, reached));
         let sender = (Arc::clone(&own.process_identity), stamp);
         let step = HostEvent::Request(requester, sender, Box::new(request));
         self.send(host, (receiver, None), step);

@@ -421,11 +421,17 @@ impl World {
             Work::Send(to, id, request) => {
                 let target = &self.nodes[self.node_index_by_endpoint(&to.endpoint)];
                 let reached = Some(target.process_identity.replica);
-                let stamp = raft.sender_metadata_for(&to, &request, reached);
+                let stamp = Some(raft.sender_metadata_for(&to, &request, reached));
                 self.send(node, to, id, request, stamp)?;
             }
             Work::Respond(token, response, records) => {
-                self.respond(node, token.0, response, &records, raft.sender_metadata())?;
+                self.respond(
+                    node,
+                    token.0,
+                    response,
+                    &records,
+                    Some(raft.sender_metadata()),
+                )?;
             }
             Work::Answer(answer) => self.dispatch_client_response(node, running, answer)?,
             Work::Log(command) => {

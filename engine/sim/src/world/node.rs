@@ -22,7 +22,7 @@ use bytes::Bytes;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
     LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, SenderMetadata,
-    StoredState, VotersRecord, new_process_start_id,
+    StartOptions, StoredState, VotersRecord, new_process_start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
@@ -532,25 +532,36 @@ impl Node {
             Err(error) => return Err(self.classify_start_error(&error)),
         };
         let process = node_config.process_identity(new_process_start_id(disk_id, seed));
-        let checksums = scenario
-            .is_full_run()
-            .then(|| quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs));
-        let mut state = StoredState {
-            epoch_checksums: checksums,
-            log_start_epoch: Some(start_epoch),
-            voters: records,
-            ..StoredState::plain(known, log_state)
-        };
-        state.log_identity = Some((history, log_version, seed));
-        state.bootstrap_policy = scenario.bootstrap_policy();
-        state.quorum_name_hash = self.node_config.quorum_name_hash;
-        state.has_fast_failure_detection = scenario.has_fast_failure_detection();
-        let first = quorate_storage::read_first_batch_header(&self.disk, &index);
-        state.first_batch_fingerprint = first.map(|first| (first.epoch, first.crc));
         self.process_identity = Arc::new(process.clone());
-        state.process_identities = (!scenario.ignores_process_ids()).then_some((process, holders));
+        let first_batch = quorate_storage::read_first_batch_header(&self.disk, &index);
+        let checksums =
+            quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs);
+        let state = StoredState {
+            election: known,
+            log: log_state,
+            log_start_epoch: start_epoch,
+            voters: records,
+            history,
+            log_version,
+            first_batch_fingerprint: first_batch.map(|first| (first.epoch, first.crc)),
+            epoch_checksums: checksums,
+            holders,
+        };
+        let start_options = StartOptions {
+            bootstrap_policy: scenario.bootstrap_policy(),
+            quorum_name_hash: self.node_config.quorum_name_hash,
+            has_fast_failure_detection: scenario.has_fast_failure_detection(),
+            ..StartOptions::new(process, seed)
+        };
         let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
-        let mut raft = Raft::open(config, state, store, now.instant, &mut outputs);
+        let mut raft = Raft::open(
+            config,
+            state,
+            start_options,
+            store,
+            now.instant,
+            &mut outputs,
+        );
         if let Some(version) = self.emulated_log_version {
             raft.limit_readable_log_version(version);
         }

@@ -4,7 +4,10 @@
 //! or a changed configuration can leave unusual ones. This also covers restarts.
 
 use super::*;
-use crate::{Config, Endpoint, LogState, ReplicaKey, StoredHistory, StoredState, VotersRecord};
+use crate::{
+    Config, Endpoint, Introduction, ReplicaKey, StartOptions, StoredHistory, StoredState,
+    VotersRecord,
+};
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::format;
 use quorate_types::{ElectionState, EpochStart, HistoryId};
@@ -112,9 +115,11 @@ impl Run {
             epoch: Epoch(1),
             ..ElectionState::default()
         };
-        let mut stored = StoredState::plain(election, LogState::default());
-        stored.bootstrap_policy = rule;
-        stored.log_identity = Some((written, 0, 77));
+        let mut stored = StoredState {
+            election,
+            history: written,
+            ..StoredState::default()
+        };
         stored.log.end_offset = log_end;
         if log_end > Offset(0) {
             stored.log.epochs.push(EpochStart {
@@ -128,7 +133,11 @@ impl Run {
         let local = ReplicaKey::of(if is_voter { 1 } else { 4 });
         let config = Config::with_defaults(local, voters_record().voters, Endpoint::new("host", 1));
         let now = Instant(0);
-        let raft = Raft::open(config, stored, |_| false, now, &mut Vec::new());
+        let options = StartOptions {
+            bootstrap_policy: rule,
+            ..StartOptions::new(Introduction::new(&config, 1), 77)
+        };
+        let raft = Raft::open(config, stored, options, |_| false, now, &mut Vec::new());
         if rule != BootstrapPolicy::Ordered {
             flags.knows_of_quorum |= !is_voter;
             if log_end == Offset(0) {

@@ -39,7 +39,7 @@ fn cleanup_policy_in_a_dropped_fetch_response_is_not_applied() {
         next_offset: None,
         snapshot: None,
     });
-    let replica = &mut harness.member.replica;
-    replica.on_response(harness.now, 2, RequestId(u64::MAX), &response, &records);
+    harness.receive_response(2, RequestId(u64::MAX), &response, &records);
+    let replica = &harness.member.replica;
     assert_eq!(replica.cleanup_policy().cleanup, Cleanup::Keep);
 }

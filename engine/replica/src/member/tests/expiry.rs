@@ -69,6 +69,7 @@ impl Expiring {
             }
             self.harness.carry_out(work);
         }
+        self.harness.store_history();
     }
 
     /// Runs for `ms`, with iterations only when a timer or a flush causes one.

@@ -121,7 +121,7 @@ fn deleted_value_does_not_reappear_after_tombstone_expiry_and_a_policy_change() 
         quorum.advance_time(2_000);
         quorum.elect(slow);
         quorum.advance_time(1_000);
-        let read = quorum.replica(slow).read_committed(Offset(0), 4096);
+        let read = quorum.read_committed(slow, Offset(0), 4096);
         assert!(matches!(read, CommittedRead::NotAvailable), "{read:?}");
         quorum.nodes[slow].holds_snapshots = false;
         quorum.advance_time(5_000);
@@ -372,7 +372,7 @@ fn consumer_that_has_read_all_expired_records_gets_the_next_one() {
     for node in 0..3 {
         quorum.elect(node);
         assert_eq!(quorum.read(Some(read)), [(offset, "new".into(), true)]);
-        let missed = quorum.replica(node).read_committed(Offset(read - 1), 100);
+        let missed = quorum.read_committed(node, Offset(read - 1), 100);
         assert_eq!(missed, CommittedRead::OutOfRange);
     }
 }

@@ -14,8 +14,8 @@ impl ClusterIdRejections {
     /// Returns whether the voters may have moved and left their logged addresses to another
     /// cluster. A voter has then moved itself, and an observer has new bootstrap servers.
     pub(super) fn voters_may_have_moved(&self, raft: &Raft) -> bool {
-        let is_moving = match raft.voters().get(raft.node_id()).zip(raft.introduction()) {
-            Some((logged, own)) => logged.endpoint != own.endpoint,
+        let is_moving = match raft.voters().get(raft.node_id()) {
+            Some(logged) => logged.endpoint != raft.introduction().endpoint,
             None => self.rejecting_peers.iter().all(|id| *id >= 0),
         };
         is_moving && raft.has_voters_in_log()

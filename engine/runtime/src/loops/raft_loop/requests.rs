@@ -42,7 +42,7 @@ impl RaftLoop {
             };
             if matches!(request, ApiRequest::Fetch(fetch) if repairs(fetch)) {
                 self.raft_service
-                    .set_history_stamp(self.quorum_member.replica.raft().sender_metadata());
+                    .set_history_stamp(Some(self.quorum_member.replica.raft().sender_metadata()));
             }
             match self.raft_service.route(&origin, request) {
                 Routed::Raft(token, ref request) => {

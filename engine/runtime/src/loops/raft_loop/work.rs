@@ -81,7 +81,7 @@ impl RaftLoop {
             Work::Respond(token, response, records) => {
                 self.telemetry.on_refusal(response.error());
                 self.raft_service
-                    .set_history_stamp(self.quorum_member.replica.raft().sender_metadata());
+                    .set_history_stamp(Some(self.quorum_member.replica.raft().sender_metadata()));
                 self.raft_service.send(
                     at,
                     &mut self.controller_connections,

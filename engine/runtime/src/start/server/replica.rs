@@ -6,8 +6,8 @@ use crate::start::opened::{LoadedState, write_history_file};
 use crate::start::warnings::warn_of_quorum_name_mismatch;
 use quorate_config::format::FormatError;
 use quorate_raft::{
-    DirectoryId, Introduction, LogState, NodeId, Outputs, Raft, ReplicaKey, StoredState,
-    VotersRecord, hash_quorum_name, new_process_start_id,
+    DirectoryId, Introduction, LogState, NodeId, Outputs, Raft, ReplicaKey, StartOptions,
+    StoredState, VotersRecord, hash_quorum_name, new_process_start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::replica::{Replica, StoredCaches, StoredLog, WholeSnapshot, voters_record};
@@ -29,11 +29,20 @@ impl Node {
     ) -> Result<(Replica, LogWriter<FileDisk>, Introduction), ServerError> {
         let dir = self.config.topic_dir();
         let snapshot = self.load_snapshot_producer_state(opened.log.snapshot.take())?;
-        let (state, introduction) = self.take_raft_state(&mut opened)?;
+        let state = self.take_raft_state(&mut opened)?;
+        let start_options = self.start_options(&state, opened.log_incarnation_id)?;
+        let introduction = start_options.introduction.clone();
         let config = self.raft_config(now.instant.0 ^ now.wall_ms.unsigned_abs());
         let mut outputs = Outputs::new();
         let store_history = |write: &_| write_history_file(&dir, write);
-        let raft = Raft::open(config, state, store_history, now.instant, &mut outputs);
+        let raft = Raft::open(
+            config,
+            state,
+            start_options,
+            store_history,
+            now.instant,
+            &mut outputs,
+        );
         let stored = StoredLog {
             index: opened.log.index,
             derived_state: opened.log.producers,
@@ -72,24 +81,13 @@ impl Node {
         )))
     }
 
-    /// Takes the state with which the Raft core starts out of `opened`. Also returns the identity
-    /// that this process announces to its peers.
-    fn take_raft_state(
-        &self,
-        opened: &mut LoadedState,
-    ) -> Result<(StoredState, Introduction), ServerError> {
+    /// Takes the state with which the Raft core starts out of `opened`.
+    fn take_raft_state(&self, opened: &mut LoadedState) -> Result<StoredState, ServerError> {
         let voters = self.voter_sets_from_log(&opened.log.voters)?;
         if voters.is_empty() && self.config.knows_only_itself() {
             let config = self.config.path.clone();
             return Err(FormatError::OnlyItself { config }.into());
         }
-        let configured = if voters.is_empty() {
-            self.voter_ids()
-        } else {
-            Vec::new()
-        };
-        let introduction = self.build_process_identity(configured, opened.log_incarnation_id)?;
-        let voter_processes = mem::take(&mut opened.voter_processes);
         let log_state = LogState {
             start_offset: opened.log.log_start,
             end_offset: opened.log.log_end,
@@ -98,13 +96,29 @@ impl Node {
         let first_batch = read_first_batch_header(&FileDisk, &opened.log.index);
         let checksums = read_epoch_checksums(&FileDisk, &opened.log.index, &log_state.epochs);
         warn_of_quorum_name_mismatch(&self.config, opened.log_history.quorum_name_hash);
-        let state = StoredState {
-            log_start_epoch: Some(opened.log.start_epoch),
+        Ok(StoredState {
+            election: opened.election_state,
+            log: log_state,
+            log_start_epoch: opened.log.start_epoch,
             voters,
-            log_identity: Some((opened.log_history, opened.log_version, random_u64()?)),
+            history: opened.log_history,
+            log_version: opened.log_version,
             first_batch_fingerprint: first_batch.map(|header| (header.epoch, header.crc)),
-            epoch_checksums: Some(checksums),
-            process_identities: Some((introduction.clone(), voter_processes)),
+            epoch_checksums: checksums,
+            holders: mem::take(&mut opened.voter_processes),
+        })
+    }
+
+    /// Describes this process to the Raft core. `disk` identifies the disk in its start id.
+    fn start_options(&self, state: &StoredState, disk: u32) -> Result<StartOptions, ServerError> {
+        let configured = if state.voters.is_empty() {
+            self.voter_ids()
+        } else {
+            Vec::new()
+        };
+        Ok(StartOptions {
+            introduction: self.build_process_identity(configured, disk)?,
+            random: random_u64()?,
             may_lead: !self.node_security.is_locked_out(),
             bootstrap_policy: self.bootstrap_rule(),
             quorum_name_hash: self.config.quorum_name.as_deref().map(hash_quorum_name),
@@ -112,9 +126,7 @@ impl Node {
                 || (self.state_machine_channels.as_ref())
                     .is_some_and(|channels| channels.has_ephemeral_ports),
             has_fast_failure_detection: self.config.is_fetch_timeout_adaptive,
-            ..StoredState::plain(opened.election_state, log_state)
-        };
-        Ok((state, introduction))
+        })
     }
 
     /// Loads the producer state of the newest snapshot, if there is one.

@@ -11,12 +11,14 @@ use quorate_format::{
     batches,
 };
 use quorate_raft::{
-    Config, DirectoryId, ElectionState, Endpoint, Instant, LogState, NodeId, Offset, Outputs, Raft,
-    ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Response, Role,
+    Config, DirectoryId, ElectionState, Endpoint, Holder, Instant, Introduction, LogState, NodeId,
+    Offset, Outputs, Peer, Raft, ReplicaKey, Request, RequestFailure, RequestId, RequestToken,
+    Response, Role, StartOptions, StoredHistory, StoredState, new_process_start_id,
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    Io, LogCommand, LogConfig, LogWriter, LoggedSet, ProducerLimits, open_log, snapshot_producers,
+    Io, LogCommand, LogConfig, LogWriter, LoggedSet, ProducerLimits, open_log,
+    read_epoch_checksums, read_first_batch_header, snapshot_producers,
 };
 use std::collections::HashMap;
 
@@ -30,6 +32,9 @@ pub type RecordSummary = (i64, String, bool);
 pub struct Node {
     disk: SimDisk,
     election: ElectionState,
+    history: StoredHistory,
+    log_version: u8,
+    holders: Vec<Holder>,
     running: Option<(Replica, LogWriter<SimDisk>)>,
     pub clock_ahead_ms: i64,
     /// Whether the node omits cleanup reports from its messages, like a Kafka node.
@@ -50,13 +55,18 @@ pub struct Node {
 pub struct Quorum {
     pub nodes: [Node; 3],
     ms: u64,
-    waiting: HashMap<RequestToken, (usize, RequestId)>,
+    /// The sender of each unanswered request, its id for the receiver, and the id of the request.
+    waiting: HashMap<RequestToken, (usize, NodeId, RequestId)>,
     tokens: u64,
     consumed: Bytes,
 }
 
 fn id_of(node: usize) -> NodeId {
     NodeId::try_from(node + 1).unwrap()
+}
+
+fn endpoint_of(node: usize) -> Endpoint {
+    Endpoint::new(&format!("node-{node}"), 9093)
 }
 
 fn first_voters() -> LoggedSet {
@@ -67,10 +77,7 @@ fn first_voters() -> LoggedSet {
         },
         listeners: vec![VoterListener {
             name: LISTENER.into(),
-            endpoint: Endpoint {
-                host: format!("node-{node}").as_str().into(),
-                port: 9093,
-            },
+            endpoint: endpoint_of(node),
         }],
         versions: (0, 1),
     };
@@ -93,7 +100,14 @@ impl Quorum {
 
     pub fn start(&mut self, node: usize) {
         let now = self.now(node);
-        let Node { disk, election, .. } = &self.nodes[node];
+        let Node {
+            disk,
+            election,
+            history,
+            log_version,
+            holders,
+            ..
+        } = &self.nodes[node];
         let mut config = LogConfig::new("/log-0".into(), [7; 16]);
         config.segment_bytes = 16 * 1024;
         let log = open_log(disk.clone(), config, election.epoch).unwrap();
@@ -108,14 +122,27 @@ impl Quorum {
         let own = voters.get(id_of(node)).unwrap().clone();
         let mut config = Config::with_defaults(own.key, voters, own.endpoint);
         config.seed = self.ms + node as u64;
-        let state = LogState {
-            start_offset: log.log_start,
-            end_offset: log.log_end,
-            epochs: log.epochs,
+        let first_batch = read_first_batch_header(disk, &log.index);
+        let state = StoredState {
+            election: *election,
+            log_start_epoch: log.start_epoch,
+            voters: records,
+            history: *history,
+            log_version: *log_version,
+            first_batch_fingerprint: first_batch.map(|header| (header.epoch, header.crc)),
+            epoch_checksums: read_epoch_checksums(disk, &log.index, &log.epochs),
+            holders: holders.clone(),
+            log: LogState {
+                start_offset: log.log_start,
+                end_offset: log.log_end,
+                epochs: log.epochs,
+            },
         };
+        let start_id = new_process_start_id(0, config.seed);
+        let options = StartOptions::new(Introduction::new(&config, start_id), config.seed + 1);
         let mut out = Outputs::new();
-        let mut raft = Raft::with_voters(config, *election, state, records, now.instant, &mut out);
-        raft.know_start_epoch(log.start_epoch);
+        // A write that fails at startup is requested again in the first iteration.
+        let raft = Raft::open(config, state, options, |_| false, now.instant, &mut out);
         let limits = ProducerLimits::default();
         let snapshot = log.snapshot.map(|info| WholeSnapshot {
             producers: snapshot_producers(disk, log.index.dir(), &info, limits).unwrap(),
@@ -136,9 +163,15 @@ impl Quorum {
     }
 
     pub fn kill(&mut self, node: usize) {
-        self.nodes[node].running = None;
+        let (killed, _) = self.nodes[node].running.take().unwrap();
+        for other in 0..3 {
+            let now = self.now(other);
+            if let Some((replica, _)) = &mut self.nodes[other].running {
+                replica.on_sender_left(now, killed.raft().introduction());
+            }
+        }
         self.nodes[node].held.clear();
-        self.waiting.retain(|_, (from, _)| *from != node);
+        self.waiting.retain(|_, (from, ..)| *from != node);
     }
 
     /// Changes a byte of the newest snapshot.
@@ -212,7 +245,7 @@ impl Quorum {
         self.advance_time(500);
         let now = self.now(leader);
         let replica = self.replica(leader);
-        // These replicas do not introduce themselves, so `change_policy` would refuse.
+        // Writes the policy at once, without the checks of `change_policy`.
 
         let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.raft_outputs);
         written.unwrap();
@@ -241,6 +274,11 @@ impl Quorum {
     pub fn put(&mut self, key: &str, bytes: usize) -> i64 {
         let wall_ms = self.now(0).wall_ms - self.nodes[0].clock_ahead_ms;
         self.put_at(wall_ms, key, bytes)
+    }
+
+    pub fn read_committed(&mut self, node: usize, from: Offset, bytes_max: usize) -> CommittedRead {
+        let replica = self.replica(node);
+        replica.read_below(from, bytes_max, replica.raft().high_watermark())
     }
 
     /// Reads the log as a consumer, starting at `from` or else at the earliest offset.
@@ -296,9 +334,17 @@ impl Quorum {
     /// Runs one iteration on `node` and returns whether it emitted any work.
     fn run_iteration(&mut self, node: usize) -> bool {
         let now = self.now(node);
-        let Some((replica, writer)) = &mut self.nodes[node].running else {
+        let own = &mut self.nodes[node];
+        let Some((replica, writer)) = &mut own.running else {
             return false;
         };
+        if let Some(write) = replica.next_history_file_write(now) {
+            own.history = write.content;
+            own.log_version = write.log_version.unwrap_or(own.log_version);
+            replica.on_history_file_written(now, true);
+        }
+        own.holders = replica.raft().holders();
+        replica.on_holders_stored(replica.raft().holders_version());
         while let Some(io) = writer.poll() {
             let event = match io {
                 Io::Group(group) => {
@@ -333,7 +379,7 @@ impl Quorum {
             Work::Send(..) if own.is_slow && !was_held => own.held.push(work),
             Work::Snapshot(SnapshotTask::Make { .. }) if own.holds_snapshots => own.held.push(work),
             Work::Log(LogCommand::Trim { .. }) if own.holds_trims => own.held.push(work),
-            Work::Send(to, id, request) => self.send(node, to.id, id, request),
+            Work::Send(to, id, request) => self.send(node, &to, id, request),
             Work::Respond(token, response, records) => {
                 self.respond(node, token, response, &records)
             }
@@ -362,13 +408,13 @@ impl Quorum {
         }
     }
 
-    fn send(&mut self, from: usize, to: NodeId, id: RequestId, mut request: Request) {
-        let Some(node) =
-            (0..3).find(|node| id_of(*node) == to && self.nodes[*node].running.is_some())
+    fn send(&mut self, from: usize, to: &Peer, id: RequestId, mut request: Request) {
+        let Some(node) = (0..3)
+            .find(|node| endpoint_of(*node) == to.endpoint && self.nodes[*node].running.is_some())
         else {
             let now = self.now(from);
             let replica = self.replica(from);
-            return replica.on_request_failed(now, to, id, RequestFailure::Disconnected);
+            return replica.on_request_failed(now, to.id, id, RequestFailure::Disconnected);
         };
         if let Request::Fetch(fetch) = &mut request {
             fetch.session = None;
@@ -387,8 +433,12 @@ impl Quorum {
         self.tokens += 1;
         let now = self.now(node);
         let token = RequestToken(self.tokens);
-        self.waiting.insert(token, (from, id));
-        self.replica(node).on_request(now, token, &request);
+        self.waiting.insert(token, (from, to.id, id));
+        let raft = self.replica(from).raft();
+        let sender = raft.introduction().clone();
+        let stamp = Some(raft.sender_metadata_for(to, &request, None));
+        self.replica(node)
+            .on_stamped_request(now, token, Some(&sender), stamp, &request);
     }
 
     fn respond(
@@ -398,7 +448,7 @@ impl Quorum {
         mut response: Response,
         parts: &[Bytes],
     ) {
-        let Some((node, id)) = self.waiting.remove(&token) else {
+        let Some((node, known_as, id)) = self.waiting.remove(&token) else {
             return;
         };
         let records = Bytes::from(parts.concat());
@@ -410,7 +460,10 @@ impl Quorum {
             _ => {}
         }
         let now = self.now(node);
+        let raft = self.replica(from).raft();
+        let (sender, stamp) = (raft.introduction().clone(), Some(raft.sender_metadata()));
         let replica = self.replica(node);
-        replica.on_response(now, id_of(from), id, &response, &records);
+        replica.on_introduced(now, known_as, &sender);
+        replica.on_stamped_response(now, (known_as, id), stamp, &response, &records);
     }
 }

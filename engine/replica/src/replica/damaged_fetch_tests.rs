@@ -1,17 +1,17 @@
 //! Tests of corrupt batches in a Fetch response. The follower appends only the intact batches
 //! before them, and reports the peer.
 
-use bytes::Bytes;
+use super::{Replica, ReplicaOptions, StoredLog};
+use crate::{Emitted, Now, Work};
 use quorate_format::{BatchBuilder, NewRecord, crc32c, stamp};
 use quorate_raft::{
-    BeginQuorumEpochRequest, Config, DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode,
-    FetchResponse, Instant, LeaderInfo, LogState, Offset, Outputs, Raft, ReplicaKey, Request,
-    RequestId, RequestToken, Response, Voter, VoterSet,
+    BeginQuorumEpochRequest, Config, DirectoryId, Endpoint, Epoch, ErrorCode, FetchResponse,
+    Instant, Introduction, LeaderInfo, Offset, Outputs, Raft, ReplicaKey, Request, RequestId,
+    RequestToken, Response, StartOptions, StoredHistory, StoredState, Voter, VoterSet,
 };
-use quorate_replica::Now;
-use quorate_replica::replica::{Effect, Replica};
+
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{LogConfig, open_log};
+use quorate_storage::{LogCommand, LogConfig, open_log};
 
 const NOW: Now = Now {
     instant: Instant(1_000_000_000),
@@ -38,10 +38,19 @@ fn follower() -> (Replica, RequestId) {
     let log = LogConfig::new("/log-0".into(), [7; 16]);
     let log = open_log(SimDisk::new(), log, Epoch(0)).expect("an empty log");
     let mut outputs = Outputs::new();
-    let election = ElectionState::default();
-    let state = LogState::default();
-    let raft = Raft::new(config, election, state, NOW.instant, &mut outputs);
-    let mut replica = Replica::new(raft, outputs, log.index, log.producers, 1 << 20, NOW);
+    let options = StartOptions::new(Introduction::new(&config, 1), 1);
+    // A replica that has stored the epoch in which it joined accepts records at once.
+    let history = StoredHistory {
+        joined_epoch: EPOCH,
+        ..StoredHistory::default()
+    };
+    let stored = StoredState {
+        history,
+        ..StoredState::default()
+    };
+    let raft = Raft::open(config, stored, options, |_| true, NOW.instant, &mut outputs);
+    let log = StoredLog::plain(log.index, log.producers);
+    let mut replica = Replica::start(raft, outputs, log, ReplicaOptions::default(), NOW);
     let begin = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
         voter: None,
         leader_id: 1,
@@ -49,25 +58,27 @@ fn follower() -> (Replica, RequestId) {
         endpoint: None,
         holders: Vec::new(),
     });
-    replica.on_request(NOW, RequestToken(1), &begin);
-    let mut fetch = None;
-    let mut effects = Vec::new();
-    while fetch.is_none() {
+    let stamp = Some(replica.raft().sender_metadata());
+    replica.on_stamped_request(NOW, RequestToken(1), None, stamp, &begin);
+    loop {
         replica.finish_turn(NOW);
-        replica.take_effects(&mut effects);
-        for effect in effects.drain(..) {
-            match effect {
-                Effect::PersistElection { seq, .. } => replica.on_election_persisted(NOW, seq),
-                Effect::Send {
-                    id,
-                    request: Request::Fetch(_),
-                    ..
-                } => fetch = Some(id),
+        for work in take_work(&mut replica) {
+            match work {
+                Work::PersistElection(seq, _) => replica.on_election_persisted(NOW, seq),
+                Work::Send(_, id, Request::Fetch(_)) => return (replica, id),
                 _ => {}
             }
         }
     }
-    (replica, fetch.expect("a Fetch"))
+}
+
+fn take_work(replica: &mut Replica) -> Vec<Work> {
+    let outputs = std::iter::from_fn(|| replica.next_single_output());
+    let work = outputs.filter_map(|output| match output {
+        Emitted::Work(work) => Some(work),
+        _ => None,
+    });
+    work.collect()
 }
 
 fn batch(offset: i64) -> Vec<u8> {
@@ -106,17 +117,15 @@ fn deliver_batches(batches: &[Vec<u8>]) -> (usize, usize) {
         next_offset: None,
         snapshot: None,
     });
-    replica.on_response(NOW, 1, id, &response, &Bytes::from(batches.concat()));
-    let mut effects = Vec::new();
-    replica.take_effects(&mut effects);
-    let count = |is: fn(&Effect) -> bool| effects.iter().filter(|effect| is(effect)).count();
-    let blamed = |effect: &Effect| match effect {
-        Effect::Conflict { what, from } => what.contains("damaged") && *from == Some(1),
-        _ => false,
-    };
+    let (stamp, records) = (replica.raft().sender_metadata(), batches.concat().into());
+    replica.on_stamped_response(NOW, (1, id), Some(stamp), &response, &records);
+    let work = take_work(&mut replica);
+    let is_append = |work: &&Work| matches!(work, Work::Log(LogCommand::Append(_)));
+    let is_report =
+        |work: &&Work| matches!(work, Work::Conflict(what, Some(1)) if what.contains("damaged"));
     (
-        count(|effect| matches!(effect, Effect::Append(_))),
-        count(blamed),
+        work.iter().filter(is_append).count(),
+        work.iter().filter(is_report).count(),
     )
 }
 
