@@ -77,6 +77,17 @@ impl Slot {
             && matches!(self.api, ApiKey::ListGroups | ApiKey::FetchState)
     }
 
+    /// Returns whether the request is part of a backup or an archive run by a command before 0.8.0.
+    #[must_use]
+    pub fn is_backup_without_expiry(&self) -> bool {
+        use ClientSoftware::{PossibleBackupWithoutExpiry, PossibleBackupWithoutUsers};
+        self.api == ApiKey::ListGroups
+            && matches!(
+                self.client_software,
+                PossibleBackupWithoutExpiry | PossibleBackupWithoutUsers
+            )
+    }
+
     /// Returns a copy of this handle that marks the request as answered. The copy cannot be used to
     /// respond, only to close the request's connection if the connection is idle.
     pub fn into_answered(self) -> Self {

@@ -4,8 +4,11 @@ use crate::outbound::SOFTWARE_NAME;
 use quorate_wire::ApiRequest;
 use quorate_wire::api_versions::ApiVersionsRequest;
 
-/// The releases whose `quorate snapshot save` does not back up users stored in the log.
+/// The releases whose backups omit the users and ACL rules that are stored in the log.
 const VERSIONS_THAT_OMIT_USERS: [&str; 3] = ["0.1.", "0.2.", "0.3."];
+
+/// The later releases whose backups still omit the setting `expiry=on`.
+const VERSIONS_THAT_OMIT_EXPIRY: [&str; 4] = ["0.4.", "0.5.", "0.6.", "0.7."];
 
 /// The client ID of the `quorate` CLI, which distinguishes it from other users of the client
 /// library.
@@ -19,9 +22,14 @@ pub(super) enum ClientSoftware {
     Librdkafka,
     /// A `quorate` command of one of the [`VERSIONS_THAT_OMIT_USERS`].
     CommandWithoutUsers,
-    /// Such a command after it has sent DescribeQuorum. If it goes on to send
-    /// ListGroups or FetchState, it is taking a backup.
+    /// Such a command after it has sent DescribeQuorum. If it goes on to send ListGroups or
+    /// FetchState, it is taking a backup.
     PossibleBackupWithoutUsers,
+    /// A `quorate` command of one of the [`VERSIONS_THAT_OMIT_EXPIRY`].
+    CommandWithoutExpiry,
+    /// Such a command after it has sent DescribeQuorum. If it goes on to send ListGroups, it is
+    /// taking a backup.
+    PossibleBackupWithoutExpiry,
     Other,
 }
 
@@ -31,6 +39,9 @@ impl ClientSoftware {
             (_, ApiRequest::ApiVersions(request)) => self.identify_client(request, client_id),
             (Self::CommandWithoutUsers, ApiRequest::DescribeQuorum(_)) => {
                 *self = Self::PossibleBackupWithoutUsers;
+            }
+            (Self::CommandWithoutExpiry, ApiRequest::DescribeQuorum(_)) => {
+                *self = Self::PossibleBackupWithoutExpiry;
             }
             (Self::LibrdkafkaAdmin, request) if is_producer_or_consumer_request(request) => {
                 *self = Self::Librdkafka;
@@ -43,15 +54,19 @@ impl ClientSoftware {
     fn identify_client(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
         let name = &request.client_software_name;
         let version = &request.client_software_version;
-        let omits_users = VERSIONS_THAT_OMIT_USERS
-            .iter()
-            .any(|it| version.starts_with(it));
+        let is_command_of = |releases: &[&str]| {
+            name == SOFTWARE_NAME
+                && client_id == Some(CLI_CLIENT_ID)
+                && releases.iter().any(|prefix| version.starts_with(prefix))
+        };
         if name == "kafka-python" {
             *self = Self::KafkaPython;
         } else if name.contains("rdkafka") || name.starts_with("confluent-kafka") {
             *self = Self::LibrdkafkaAdmin;
-        } else if name == SOFTWARE_NAME && client_id == Some(CLI_CLIENT_ID) && omits_users {
+        } else if is_command_of(&VERSIONS_THAT_OMIT_USERS) {
             *self = Self::CommandWithoutUsers;
+        } else if is_command_of(&VERSIONS_THAT_OMIT_EXPIRY) {
+            *self = Self::CommandWithoutExpiry;
         }
     }
 }

@@ -24,6 +24,7 @@ mod key_index_file;
 mod latency;
 mod logging;
 mod lost_records;
+mod older_clients;
 mod oldest_release;
 mod own_files;
 mod pages;

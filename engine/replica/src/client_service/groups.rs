@@ -31,6 +31,8 @@ const PENDING_RESPONSE_OFFSETS_MAX: usize = 8192;
 const WARNING_INTERVAL_MS: u64 = 60_000;
 
 const NOT_COORDINATOR_MESSAGE: &str = "this node does not coordinate consumer groups now";
+const BACKUP_WITHOUT_EXPIRY_MESSAGE: &str = "a `quorate` command before release 0.8.0 would leave \
+    out expiry=on, so the restored keys would never expire. Upgrade the backup job or archiver";
 const GROUPS_DISABLED_MESSAGE: &str = "a log that is shared with Kafka's nodes (records=kraft) \
                          has no consumer groups. Assign the partition in the client instead of \
                          subscribing";
@@ -342,6 +344,18 @@ impl ConsumerGroups {
                 || waiting >= PENDING_RESPONSE_OFFSETS_MAX
         };
         let (error, text) = match request {
+            _ if requester.origin.slot.is_backup_without_expiry()
+                && cx.replica.expiry_start().is_some() =>
+            {
+                // The response has no field for the reason.
+                if let Some(suppressed) = self.refusal_log_throttle.admit(cx.now.instant) {
+                    tracing::warn!(
+                        suppressed,
+                        "refused a backup: {BACKUP_WITHOUT_EXPIRY_MESSAGE}"
+                    );
+                }
+                (ErrorCode::POLICY_VIOLATION, BACKUP_WITHOUT_EXPIRY_MESSAGE)
+            }
             // Tools ask every node for its groups.
             ApiRequest::ListGroups(_) if !has_groups || raft.role() == Role::Follower => {
                 return Some(ListGroupsResponse::default().into());
