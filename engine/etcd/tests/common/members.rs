@@ -78,7 +78,7 @@ impl Members {
         }
     }
 
-    /// Chooses how members detect failures. etcd and older releases always use their defaults.
+    /// Chooses how members detect failures. etcd and the last release always use their defaults.
     pub fn detection(mut self, detection: FailureDetection) -> Self {
         self.detection = detection;
         self
@@ -157,7 +157,7 @@ impl Members {
         }
     }
 
-    /// Returns `false` for etcd and for older releases, which reject some of our settings.
+    /// Returns `false` for etcd and for the last release, which may reject some of our settings.
     fn runs_this_build(&self) -> bool {
         self.program == PROGRAM
     }

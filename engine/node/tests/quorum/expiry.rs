@@ -54,7 +54,7 @@ pub async fn outlast_short_ttls(client: &Client) -> TestResult {
     wait_until_absent(client, "sentinel").await
 }
 
-pub fn batch_with_header(key: Option<&str>, name: &str, value: &str) -> Bytes {
+fn batch_with_header(key: Option<&str>, name: &str, value: &str) -> Bytes {
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord {
         key: key.map(str::as_bytes),

@@ -13,7 +13,7 @@ use std::error::Error;
 use std::fs;
 
 /// Configures three unformatted nodes that find each other through bootstrap servers.
-pub fn unformatted() -> Result<Voters, Box<dyn Error>> {
+fn unformatted() -> Result<Voters, Box<dyn Error>> {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .configure()?;

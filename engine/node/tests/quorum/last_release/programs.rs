@@ -162,27 +162,24 @@ impl Runner {
     }
 }
 
-/// Wraps a snippet that is not a whole program, so that it can follow `snippet_context.rs`.
-fn as_test(number: usize, Source { path, code }: &Source) -> String {
-    let test = if code.starts_with("impl StateMachine") {
-        return format!(
-            "mod versioned {{ use super::*; pub use super::Versioned as Counter; {code} }}"
-        );
-    } else if code.starts_with("#[test]") {
-        code.clone()
-    } else if code.contains("client") || code.contains("builder") {
-        // A reader of the log's end never finishes.
+/// Turns a snippet that is not a whole program into items that can follow `snippet_context.rs`.
+fn as_items(code: &str) -> String {
+    if code.starts_with("impl StateMachine") {
+        return format!("use super::Versioned as Counter;\n{code}");
+    }
+    if code.starts_with("#[test]") {
+        // An unoptimized simulation takes many seconds for each seed.
+        return code.replace("simulate(0..20,", "simulate(0..1,");
+    }
+    let body = format!("{{\n{code}; Ok(()) }}");
+    let call = if code.contains("client") {
+        // A loop that follows the log never ends.
         let ends = !code.contains("while let");
-        format!(
-            "#[test] fn runs() -> Outcome {{ with_client({ends}, async |client, lock, events| {{\n\
-             {code}; Ok(()) }}) }}"
-        )
+        format!("with_client({ends}, async |client, lock, events| {body})")
     } else {
-        format!(
-            "#[test] fn runs() -> Outcome {{ with_node(|node, config| {{\n{code}; Ok(()) }}) }}"
-        )
+        format!("with_node(|node, config| {body})")
     };
-    format!("// {path}\nmod snippet_{number} {{ use super::*;\n{test} }}\n")
+    format!("#[test] fn runs() -> Outcome {{ {call} }}")
 }
 
 #[test]
@@ -216,12 +213,10 @@ fn snippets_of_the_documentation_compile_and_run() -> TestResult {
         .split_once("\n\n")
         .expect("a header")
         .1;
-    code.extend(
-        fragments
-            .iter()
-            .enumerate()
-            .map(|(number, one)| as_test(number, one)),
-    );
+    for (number, fragment) in fragments.iter().enumerate() {
+        let (path, items) = (&fragment.path, as_items(&fragment.code));
+        code += &format!("// {path}\nmod snippet_{number} {{ use super::*;\n{items} }}\n");
+    }
     let (tests, _) = runner.compile(&code, &["--test"])?;
     println!("{}", run(tests, "", s(600)).expect_success());
     Ok(())

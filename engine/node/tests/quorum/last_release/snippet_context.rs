@@ -16,7 +16,10 @@ pub struct Versioned {
 
 /// Runs a snippet with a client, a lock that it holds, and some events. Unless the snippet `ends`,
 /// it passes if it does not fail within a second.
-fn with_client(ends: bool, snippet: impl AsyncFnOnce(Client, Lock, [&str; 2]) -> Outcome) -> Outcome {
+fn with_client(
+    ends: bool,
+    snippet: impl AsyncFnOnce(Client, Lock, [&str; 2]) -> Outcome,
+) -> Outcome {
     tokio::runtime::Runtime::new()?.block_on(async {
         let client = quorate_client::connect("127.0.0.1:9092").await?;
         let test = std::thread::current().name().unwrap_or_default().to_owned();
