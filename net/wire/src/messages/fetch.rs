@@ -8,12 +8,14 @@
 //! (`reports.rs`).
 
 mod options;
+mod report_slot;
 mod reports;
 mod request;
 mod response;
 
 pub use options::{CommittedEnd, FetchOptions, KEY_PREFIX_BYTES_MAX, KeyFilter, ReadOptions};
-pub use reports::{ConsumerReport, LeaderCleanup, ObserverLag, ReplicaReport, ReportSlot};
+pub use report_slot::ReportSlot;
+pub use reports::{ConsumerReport, LeaderCleanup, ObserverLag, ReplicaReport};
 pub use request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 pub use response::{
     AbortedTransaction, EpochEndOffset, FetchPartitionResponse, FetchResponse, FetchTopicResponse,

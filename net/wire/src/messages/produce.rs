@@ -5,10 +5,12 @@
 use crate::codec::field::{Field, read_length32};
 use crate::codec::message::{message, wire_format_for_version};
 use crate::codec::refusal::RequestRejection;
-use crate::renewal::RENEWAL_ACKS;
 use crate::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Reader, Uuid};
 use bytes::Bytes;
 use quorate_types::{ErrorCode, Offset};
+
+/// The value of `acks` that marks a Produce request as the carrier of a renewal.
+pub(crate) const RENEWAL_ACKS: i16 = 16_000;
 
 impl ProduceRequest {
     /// Decodes the beginning of a Produce request whose remainder is not available. Returns `None`

@@ -15,14 +15,11 @@
 use crate::codec::refusal::RequestRejection;
 use crate::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic,
-    ProduceTopicResponse, RecordError,
+    ProduceTopicResponse, RENEWAL_ACKS, RecordError,
 };
 use crate::{DecodeError, Name, Uuid};
 use bytes::{Buf, BufMut, Bytes};
 use quorate_types::{ErrorCode, Offset};
-
-/// The value of `acks` that marks a Produce request as the carrier of a renewal.
-pub(crate) const RENEWAL_ACKS: i16 = 16_000;
 
 /// The most keys in one request.
 pub const RENEWED_KEYS_MAX: usize = 4_096;

@@ -15,38 +15,8 @@
 //! | `slot_10061` | the compacted end | the end of the uncommitted records that hide values |
 //! | `slot_10062` | the end of expired tombstones | the checksum of the committed end |
 
-use super::{CommittedEnd, FetchPartitionResponse, ReadOptions};
-use crate::codec::field::{Field, WireFormat, wrapped_fields};
-use crate::{DecodeError, EncodeError, Reader, Writer};
+use super::{CommittedEnd, FetchPartitionResponse, ReadOptions, ReportSlot};
 use quorate_types::Offset;
-
-/// A number in a Fetch response whose meaning depends on the request. Only this module reads it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReportSlot(i64);
-
-wrapped_fields!(ReportSlot(i64));
-
-impl ReportSlot {
-    /// The value of a slot that reports nothing, if 0 is a valid report in that slot.
-    pub(super) const ABSENT: Self = Self(-1);
-
-    fn from_offset(offset: Option<Offset>) -> Self {
-        offset.map_or(Self::ABSENT, |offset| Self(offset.0))
-    }
-
-    fn from_millis(millis: Option<u64>) -> Self {
-        let millis = millis.and_then(|millis| millis.try_into().ok());
-        millis.map_or(Self::ABSENT, Self)
-    }
-
-    fn offset(self) -> Option<Offset> {
-        (self.0 >= 0).then_some(Offset(self.0))
-    }
-
-    fn millis(self) -> Option<u64> {
-        self.0.try_into().ok()
-    }
-}
 
 /// What a leader reports to a Quorate replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -180,12 +150,5 @@ impl FetchPartitionResponse {
     pub fn report_record_age(&mut self, age_ms: u64, expiry_start: Option<Offset>) {
         self.slot_10001 = ReportSlot::from_millis(Some(age_ms));
         self.slot_10060 = ReportSlot::from_offset(expiry_start);
-    }
-}
-
-#[cfg(test)]
-impl crate::tests::sample::Sample for ReportSlot {
-    fn sample(source: &mut crate::tests::sample::Source<'_>, layout: WireFormat) -> Self {
-        Self(i64::sample(source, layout))
     }
 }
