@@ -232,7 +232,7 @@ fn run(seed: u64) -> u32 {
     let mut seen = SafetyChecker::default();
     let mut changes = 0;
     for step in 0..STEPS {
-        if step % 32 == 0 {
+        if step % 16 == 0 {
             introduce(&mut cluster);
             changes += u32::from(change(&mut cluster, &mut chance));
         }

@@ -247,7 +247,15 @@ fn live_voter_is_not_removed_if_the_rest_would_lack_a_majority() {
 fn replica_that_does_not_fetch_is_not_added() {
     let mut cluster = start(11);
     let first = leader(&cluster).expect("a leader");
-    let four = VoterChange::Add(voter(&cluster, 4));
+    // An unverified address would be a second reason to refuse.
+    let four = voter(&cluster, 4);
+    let is_verified = (0..5).any(|_| {
+        cluster.advance(first, 40);
+        exchange_round(&mut cluster);
+        cluster.step(first, &[], |raft, now, _| raft.check_address(now, &four)) == Some(true)
+    });
+    assert!(is_verified);
+    let four = VoterChange::Add(four);
     crash(&mut cluster, &[4]);
     let now = cluster.nodes[&first].now;
     settle(&mut cluster, "never", |cluster| {
