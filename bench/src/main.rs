@@ -25,16 +25,16 @@ mod report;
 mod systems;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use commands::commit_cost::{costs, echo, loops, stages, writes};
+use commands::commit_cost::{costs, echo, loops, stages};
 use commands::comparisons::{
     compare, etcd_api, fleet, keys, kubernetes, libraries, readers, rivals, volumes,
 };
 use commands::help;
 use commands::local_quorum::{
-    disturbed, failover, reading, scale, secured, settings, slow_voter, timeline, transfer,
+    disturbed, failover, reading, scale, secured, settings, slow_voter, transfer,
 };
 use commands::own_hosts::{commit, flame, floor, hosts, soak};
-use commands::storage::{key_index, log, open, snapshot, start};
+use commands::storage::{key_index, log, snapshot, start};
 use measure::{Outcome, machine, output};
 use std::process::ExitCode;
 
@@ -173,15 +173,9 @@ enum Command {
     /// Measure the overhead of the storage engine over plain writes and flushes
     ///
     /// The command compares the engine, without a quorum, with a bare ring that does the same
-    /// writes and flushes, by size of group. It also measures the end of a segment. Engine and ring
+    /// writes and flushes, by size of group. Engine and ring
     /// take turns, and the ratios are engine to ring.
     Log(log::Arguments),
-    /// Measure how long it takes to open a log, after a clean stop and after a crash
-    ///
-    /// The command writes logs of 1 and 10 GiB and opens each log both ways. For comparison, it
-    /// also reads the same files without checks and without the page cache. It removes the logs at
-    /// the end.
-    Open(open::Arguments),
     /// Compare an encrypted listener to a plain one of the same quorum: latency, rate, and reading
     Secured(secured::Arguments),
     /// Compare quorums with other settings to a quorum with the defaults
@@ -192,10 +186,6 @@ enum Command {
     Start(start::Arguments),
     /// Show the time of each stage of a commit, as measured by the voters
     Stages(stages::Arguments),
-    /// Record all commits during segment rolls, a hand-over and the kill of a leader
-    Timeline(timeline::Arguments),
-    /// Measure several ways to write and flush one commit
-    Writes(writes::Arguments),
     /// Measure one topic and write its report: text, raw data, plots and flamegraphs
     ///
     /// Run nothing else on the machine meanwhile.
@@ -256,16 +246,13 @@ fn run(command: Command) -> Outcome<()> {
         Command::LibraryNode(arguments) => libraries::node::run(&arguments),
         Command::Etcd(arguments) => etcd_api::run(&arguments),
         Command::Log(arguments) => log::run(&arguments),
-        Command::Open(arguments) => open::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),
         Command::Secured(arguments) => secured::run(&arguments),
         Command::Settings(arguments) => settings::run(&arguments),
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
         Command::Stages(arguments) => stages::run(&arguments),
-        Command::Timeline(arguments) => timeline::run(&arguments),
         Command::Volumes(arguments) => volumes::run(&arguments),
-        Command::Writes(arguments) => writes::run(&arguments),
         Command::FloorMember(arguments) => systems::floor::run_member(&arguments),
     }
 }

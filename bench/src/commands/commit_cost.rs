@@ -4,4 +4,3 @@ pub(crate) mod costs;
 pub(crate) mod echo;
 pub(crate) mod loops;
 pub(crate) mod stages;
-pub(crate) mod writes;

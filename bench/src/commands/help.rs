@@ -28,7 +28,6 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
             "failover",
             "slow-voter",
             "transfer",
-            "timeline",
             "disturbed",
             "reading",
             "scale",
@@ -38,11 +37,11 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Find out what a commit costs",
-        &["stages", "costs", "loops", "echo", "writes"],
+        &["stages", "costs", "loops", "echo"],
     ),
     (
         "Measure the storage engine",
-        &["log", "open", "start", "snapshot", "key-index"],
+        &["log", "start", "snapshot", "key-index"],
     ),
 ];
 

@@ -7,5 +7,4 @@ pub(crate) mod scale;
 pub(crate) mod secured;
 pub(crate) mod settings;
 pub(crate) mod slow_voter;
-pub(crate) mod timeline;
 pub(crate) mod transfer;

@@ -2,6 +2,5 @@
 
 pub(crate) mod key_index;
 pub(crate) mod log;
-pub(crate) mod open;
 pub(crate) mod snapshot;
 pub(crate) mod start;

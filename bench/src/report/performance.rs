@@ -4,8 +4,8 @@
 //! Each part stores its results in a CSV file, and the pages are generated from those files. One
 //! part can therefore be measured again while the others keep their results.
 //!
-//! `text` writes the detail page, with sections from `costs`, `floor`, `kafka_raft`, `loops` and
-//! `timeline`. `front`, `rivals`, `pipeline`, `soak` and `volumes` each write one page.
+//! `text` writes the detail page, with sections from `costs`, `floor`, `kafka_raft` and `loops`.
+//! `front`, `rivals`, `pipeline`, `soak` and `volumes` each write one page.
 
 mod costs;
 mod floor;
@@ -17,7 +17,6 @@ mod pipeline;
 mod rivals;
 mod soak;
 mod text;
-mod timeline;
 mod volumes;
 
 use super::Report;
@@ -96,18 +95,13 @@ pub(crate) enum Part {
     Reading,
     /// Where the time of a commit goes
     Stages,
-    /// What its writes and its flush cost by themselves
-    Writes,
     /// Other systems
     Compare,
     /// Rolls, a reader, a follower that catches up
     Disturbed,
-    /// Every commit through rolls and changes of the leader
-    Timeline,
     /// Baseline and pipelined Fetch by delay between the voters
     Pipeline,
     /// Settings beside the defaults
-    #[value(alias = "before")]
     Settings,
     /// Flamegraphs of leader and follower
     Flames,
@@ -236,10 +230,6 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         Part::Stages => {
             part.run_and_save::<stages::Row>(report, &line("stages --seconds", "3", "0.5"), &[])
         }
-        Part::Writes => {
-            let line = line("writes --rounds", "30", "5");
-            part.run_and_save_columns(report, &line, "logs,what,p50_us,p99_us")
-        }
         Part::Scale => part.run_and_save::<scale::Row>(
             report,
             &line("scale --seconds 1 --sizes", "5", "1"),
@@ -271,7 +261,6 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
             part.compare_settings(report, &line, COMPARED_SETTINGS)
         }
         Part::Floor => floor::measure(report),
-        Part::Timeline => timeline::measure(report),
         Part::Flames => record_flamegraphs(report),
         Part::Costs => costs::measure(report),
         Part::Pipeline => pipeline::measure(report),

@@ -5,23 +5,18 @@
 //! noise affects both. Each pair of blocks yields one ratio. The result is the median ratio with
 //! its 95% confidence interval.
 //!
-//! `shape` defines the workloads, `pairs` compares them, and `raw` is the bare ring. `rolls`
-//! measures segment rolls, and `overlap` measures writing during a flush.
+//! `shape` defines the workloads, `pairs` compares them, and `raw` is the bare ring.
 
-mod overlap;
 mod pairs;
 mod raw;
-pub(crate) mod rolls;
 mod shape;
 
 use crate::commands::at_least_one;
 use crate::measure::Outcome;
 use crate::systems::scratch::scratch_dir;
-use overlap::OverlapResult;
 use pairs::Comparison;
 use quorate_ring::pin_to_cpu;
 use quorate_storage::disk_io::FlushMethod;
-use rolls::RollLatencies;
 use serde::{Deserialize, Serialize};
 use shape::GroupShape;
 use std::path::PathBuf;
@@ -46,13 +41,6 @@ pub(crate) struct Arguments {
     /// Measure only rows whose name contains this text, such as "1 x 256"
     #[arg(long, default_value = "", value_name = "TEXT")]
     row: String,
-    /// Number of segment ends to measure, with segments of 8 MiB. 0: none
-    #[arg(long, default_value_t = 60, value_parser = parse_roll_count)]
-    rolls: u64,
-    /// Pairs of blocks for each size of group, with and without a write during the previous flush.
-    /// 0: none
-    #[arg(long, default_value_t = 0)]
-    overlap: usize,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -65,14 +53,6 @@ fn parse_flush_method(name: &str) -> Result<FlushMethod, String> {
     })
 }
 
-fn parse_roll_count(text: &str) -> Result<u64, String> {
-    let number: u64 = text.parse().map_err(|error| format!("{error}"))?;
-    let is_even = number.is_multiple_of(2);
-    is_even
-        .then_some(number)
-        .ok_or("an even number: segments are compared in pairs".into())
-}
-
 /// All results of the `log` benchmark.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
@@ -82,9 +62,6 @@ pub(crate) struct Report {
     /// The engine's bandwidth divided by the bare ring's, for back-to-back 1 MiB write groups.
     pub(crate) bandwidth_ratio_to_raw: Option<f64>,
     pub(crate) rows: Vec<Comparison>,
-    pub(crate) rolls: Option<RollLatencies>,
-    /// The results of overlapping writes with flushes. Empty unless `--overlap` is given.
-    pub(crate) overlap: Vec<OverlapResult>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -103,22 +80,6 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         eprintln!("{row}");
         rows.push(row);
     }
-    let rolls = match arguments.rolls {
-        0 => None,
-        count => {
-            eprintln!("{count} segment rolls, of a few seconds each");
-            Some(rolls::measure(
-                count,
-                arguments.flush_method,
-                scratch.path(),
-            )?)
-        }
-    };
-    let overlap = match arguments.overlap {
-        0 => Vec::new(),
-        blocks => overlap::measure(blocks, arguments.block, scratch.path())?,
-    };
-    overlap.iter().for_each(|row| eprintln!("{row}"));
     let ratio_of = |shape: GroupShape| {
         let row = rows.iter().find(|row| row.shape == shape.to_string());
         row.map(|row| row.ratio)
@@ -128,8 +89,6 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         latency_ratio_to_raw: ratio_of(shape::ONE_RECORD),
         bandwidth_ratio_to_raw: ratio_of(shape::FULL_GROUPS),
         rows,
-        rolls,
-        overlap,
     };
     if arguments.json {
         println!("{}", serde_json::to_string(&report)?);
@@ -140,9 +99,6 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 fn print(report: &Report) {
-    if let Some(rolls) = &report.rolls {
-        println!("{rolls}");
-    }
     if let Some(ratio) = report.latency_ratio_to_raw {
         println!("latency_ratio_to_raw {ratio:.3} (one append in flight; goal: at most 1.10)");
     }

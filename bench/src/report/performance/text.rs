@@ -1,7 +1,7 @@
 //! The page of the performance report.
 
-use super::{Part, costs, floor, kafka_raft, latency_ratios, loops, section, timeline};
-use crate::commands::commit_cost::{stages, writes};
+use super::{Part, costs, floor, kafka_raft, latency_ratios, loops, section};
+use crate::commands::commit_cost::stages;
 use crate::commands::local_quorum::disturbed::{Disturbance, DisturbedRow};
 use crate::commands::local_quorum::settings;
 use crate::measure::Outcome;
@@ -27,12 +27,6 @@ the leader does.
 - answer: from the commit to the response
 - wire: to a follower and back, without the work of the follower\n\n";
 
-const WRITES_INTRO: &str = "
-## Cost of a write and an fsync
-
-Bare rings make 4 KiB of data durable, without a protocol. Three voters on one machine share its
-disk.\n\n";
-
 const DISTURBED_INTRO: &str = "
 ## Commits during other work of the quorum
 
@@ -52,10 +46,8 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         loops::write(&Part::Loops.read_rows(report)?),
         costs::write(report)?,
         stages_section(&Part::Stages.read_rows(report)?),
-        writes_section(&Part::Writes.read_rows(report)?),
         kafka_raft::write(Part::Compare.read_rows(report)?),
         disturbed_section(&Part::Disturbed.read_rows(report)?),
-        timeline::write(report)?,
         settings_section(Part::Settings.read_rows(report)?),
         flamegraph_section(report),
     ];
@@ -93,18 +85,6 @@ fn stages_section(rows: &[stages::Row]) -> String {
         format!("{mean}, {p99}")
     });
     section(STAGES_INTRO, &table)
-}
-
-fn writes_section(rows: &[writes::Row]) -> String {
-    let table = table::from_rows(rows, |row| {
-        [
-            ("logs at once", row.logs.to_string()),
-            ("operations", row.what.clone()),
-            ("p50 us", decimal(row.p50_us, 0)),
-            ("p99 us", decimal(row.p99_us, 0)),
-        ]
-    });
-    section(WRITES_INTRO, &table)
 }
 
 fn disturbed_section(rows: &[DisturbedRow]) -> String {
