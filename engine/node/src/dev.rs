@@ -241,22 +241,11 @@ impl DevError {
     }
 }
 
-/// Creates the voters if necessary and runs them until SIGINT or SIGTERM. With `is_secure`, a new
-/// quorum gets TLS listeners, certificates and a user.
+/// Runs a quorum until a stop signal, after storing `settings` in each voter's configuration.
 ///
 /// # Errors
-/// Fails if the voters cannot be created or started, if all of them exit, or if no leader is
-/// elected in time in JSON mode. Also fails if `is_secure` is set but the existing quorum is not
-/// secured.
-pub fn run_quorum(options: &DevOptions, is_secure: bool) -> Result<(), DevError> {
-    run_with_settings(options, is_secure, &[])
-}
-
-/// Runs a quorum like [`run_quorum`], after storing `settings` in each voter's configuration.
-///
-/// # Errors
-/// Also fails if a setting is invalid.
-pub fn run_with_settings(
+/// Fails if a setting is invalid, or if the quorum cannot be created or started.
+pub fn run_quorum(
     options: &DevOptions,
     is_secure: bool,
     settings: &[(String, String)],

@@ -152,15 +152,6 @@ pub fn is_valid_http_request(bytes: &[u8]) -> Option<bool> {
     }
 }
 
-/// Returns a listener bound to the first address of `endpoint`.
-///
-/// # Errors
-/// Fails if the name cannot be resolved or an address cannot be bound. The caller is responsible
-/// for reporting a port that is in use.
-pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
-    Ok(quorate_ring::bind_all(&endpoint.host, endpoint.port)?.swap_remove(0))
-}
-
 /// The admin endpoints of one node, shared by the listener thread and an embedding application.
 pub struct Pages(Mutex<RequestHandler>);
 

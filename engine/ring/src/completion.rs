@@ -14,8 +14,8 @@ pub struct Completion {
     pub kind: CompletionKind,
 }
 
-/// An operation's result, by operation type. The error is `ECANCELED` after
-/// [`cancel_all_of`](crate::Ring::cancel_all_of), or if an earlier linked operation failed.
+/// An operation's result, by operation type. The error is `ECANCELED` if an earlier linked
+/// operation failed.
 #[derive(Debug)]
 #[repr(u8)] // a plain tag is quicker to test
 pub enum CompletionKind {

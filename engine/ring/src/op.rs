@@ -77,10 +77,6 @@ pub(crate) enum Op {
     Timer {
         after: Box<types::Timespec>,
     },
-    /// An internal request to cancel the operation identified by `key`.
-    Cancel {
-        key: u64,
-    },
 }
 
 /// The registered buffer and file indexes that an operation can use, if any.
@@ -112,11 +108,6 @@ impl Op {
     /// count against the completion queue's capacity, because socket operations may wait forever.
     pub(crate) fn is_disk_io(&self) -> bool {
         matches!(self, Op::Write { .. } | Op::Flush { .. } | Op::Read { .. })
-    }
-
-    /// Returns whether `cancel_all_of` can cancel this operation.
-    pub(crate) fn is_cancellable(&self) -> bool {
-        self.socket().is_some()
     }
 
     /// Returns whether the operation must be resubmitted after `result`: a successful accept, or an
@@ -285,7 +276,6 @@ impl Op {
                 opcode::Read::new(fd, state.eventfd_read_buffer_ptr(), 8).build()
             }
             Op::Timer { after } => opcode::Timeout::new(&raw const **after).build(),
-            Op::Cancel { key } => opcode::AsyncCancel::new(*key).build(),
         }
     }
 
@@ -320,7 +310,7 @@ impl Op {
                 buf,
                 result: result_to_byte_count(result),
             },
-            Op::Wake { .. } | Op::Timer { .. } | Op::Cancel { .. } => return None,
+            Op::Wake { .. } | Op::Timer { .. } => return None,
         })
     }
 }

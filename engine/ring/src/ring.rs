@@ -56,7 +56,7 @@ impl Ring {
         })
     }
 
-    /// Starts accepting connections, yielding `Accepted` for each. Cancellation or an error such as
+    /// Starts accepting connections, yielding `Accepted` for each. An error such as
     /// `EMFILE` yields `AcceptEnded`, after which the caller may accept again.
     pub fn accept(&mut self, listener: &Arc<OwnedFd>, user: u64) {
         self.queue_op(
@@ -273,16 +273,6 @@ impl Ring {
             user,
             false,
         );
-    }
-
-    /// Cancels the socket operations tagged `user`. Each still completes once, with `ECANCELED` or
-    /// its real result. Disk operations are never cancelled, since a partial write group is
-    /// useless.
-    pub fn cancel_all_of(&mut self, user: u64) {
-        match &mut self.backend {
-            Backend::Uring(uring) => uring.cancel_socket_ops(user),
-            Backend::Threads(threads) => threads.cancel_socket_ops(user),
-        }
     }
 
     /// Submits queued operations, waits according to `wait` if none has completed, and appends

@@ -254,10 +254,6 @@ fn check_opcodes(uring: &IoUring) -> Result<(), RingError> {
     let needed = [
         (opcode::Accept::CODE, "IORING_OP_ACCEPT (Linux 5.5)"),
         (opcode::Connect::CODE, "IORING_OP_CONNECT (Linux 5.5)"),
-        (
-            opcode::AsyncCancel::CODE,
-            "IORING_OP_ASYNC_CANCEL (Linux 5.5)",
-        ),
         (opcode::Fsync::CODE, "IORING_OP_FSYNC (Linux 5.1)"),
         (opcode::Read::CODE, "IORING_OP_READ (Linux 5.6)"),
         (opcode::Write::CODE, "IORING_OP_WRITE (Linux 5.6)"),

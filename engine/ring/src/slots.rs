@@ -126,29 +126,22 @@ impl OpSlab {
         place.generation = place.generation.wrapping_add(1);
         place.slot.take().expect("looked at it above")
     }
-
-    /// Returns the keys of all operations that satisfy `matches`.
-    pub(crate) fn matching_keys(&self, matches: impl Fn(&OpSlot) -> bool) -> Vec<OpKey> {
-        let key = |(index, place): (usize, &SlabEntry)| {
-            let found = place.slot.as_ref().is_some_and(&matches);
-            found.then_some(OpKey {
-                index: index as u32,
-                generation: place.generation,
-            })
-        };
-        self.entries.iter().enumerate().filter_map(key).collect()
-    }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
 
+    fn timer() -> Op {
+        let after = Box::default();
+        Op::Timer { after }
+    }
+
     fn a_reused_slot_has_another_key() {
         let mut slots = OpSlab::default();
-        let first = slots.insert(Op::Cancel { key: 1 }, 10);
+        let first = slots.insert(timer(), 10);
         assert_eq!(slots.remove(first).user_data, 10);
-        let second = slots.insert(Op::Cancel { key: 2 }, 20);
+        let second = slots.insert(timer(), 20);
         assert_eq!(first.index, second.index);
         assert_ne!(first, second);
         assert_eq!(OpKey::from_user_data(second.to_user_data()), second);
@@ -158,9 +151,9 @@ pub(crate) mod tests {
     fn a_completion_of_an_ended_operation_is_noticed() {
         crate::harness::assert_panics("was reused", || {
             let mut slots = OpSlab::default();
-            let first = slots.insert(Op::Cancel { key: 1 }, 10);
+            let first = slots.insert(timer(), 10);
             slots.remove(first);
-            slots.insert(Op::Cancel { key: 2 }, 20);
+            slots.insert(timer(), 20);
             slots.remove(first);
         });
     }

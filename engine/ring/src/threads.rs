@@ -31,8 +31,6 @@ pub(crate) struct ThreadsBackend {
     unsubmitted_ops: VecDeque<UnsubmittedOp>,
     /// Whether the last queued operation is linked to one that has not been queued yet.
     has_unfinished_link_chain: bool,
-    /// Completions of cancelled operations, returned by the next iteration.
-    ready_completions: Vec<Completion>,
     /// Disk operations batched for the pool, to avoid locking its queue for each one.
     disk_ops: Vec<DiskOp>,
     sockets: Sockets,
@@ -52,7 +50,6 @@ impl ThreadsBackend {
             op_slab: OpSlab::default(),
             unsubmitted_ops: VecDeque::new(),
             has_unfinished_link_chain: false,
-            ready_completions: Vec::new(),
             disk_ops: Vec::new(),
             sockets: Sockets::new(&wake_state)?,
             disk_pool: DiskThreadPool::new(wake_state.waker()),
@@ -70,21 +67,6 @@ impl ThreadsBackend {
             is_linked_to_next,
         });
         self.has_unfinished_link_chain = is_linked_to_next;
-    }
-
-    pub(crate) fn cancel_socket_ops(&mut self, user: u64) {
-        let cancels =
-            |slot: &crate::slots::OpSlot| slot.user_data == user && slot.op.is_cancellable();
-        for key in self.op_slab.matching_keys(cancels) {
-            let slot = self.op_slab.remove(key);
-            if slot.is_submitted {
-                self.sockets.remove_waiting_op(key, &slot.op);
-            } else {
-                self.unsubmitted_ops.retain(|pending| pending.key != key);
-            }
-            let kind = sockets::cancelled_completion(slot.op);
-            self.ready_completions.push(Completion { user, kind });
-        }
     }
 
     /// See [`Ring::prestart_disk_thread`](crate::Ring::prestart_disk_thread).
@@ -111,7 +93,6 @@ impl ThreadsBackend {
             "a chain waits for its last operation"
         );
         let before = out.len();
-        out.append(&mut self.ready_completions);
         self.sockets.resume_accepts(&mut self.op_slab, out);
         let quiet = self.start_queued_ops(out);
         self.disk_pool.collect_completions(out);

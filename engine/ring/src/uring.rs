@@ -105,7 +105,7 @@ impl Uring {
         if let Some(cpus) = crate::cpu::kernel_worker_cpus() {
             let _ = uring.submitter().register_iowq_aff(&cpus);
         }
-        // Two completion slots are reserved, for the wake-up read and a cancellation.
+        // Two completion slots are reserved for the ring's internal operations.
         let wake_state = WakeState::new()?;
         let in_flight_disk_ops_max = uring.params().cq_entries() as usize - 2;
         Ok(Uring {
@@ -140,31 +140,6 @@ impl Uring {
             #[cfg(test)]
             injected_enter_errors: VecDeque::new(),
         })
-    }
-
-    /// Cancels the socket operations tagged `user`. Each still completes once, with `ECANCELED` or
-    /// its real result.
-    pub(crate) fn cancel_socket_ops(&mut self, user: u64) {
-        let found = self
-            .op_slab
-            .matching_keys(|slot| slot.user_data == user && slot.op.is_cancellable());
-        for key in found {
-            if self.op_slab.get_mut(key).is_submitted {
-                let op = Op::Cancel {
-                    key: key.to_user_data(),
-                };
-                let cancel = self.op_slab.insert(op, 0);
-                self.queued_internal_ops.push_back(cancel);
-            } else {
-                self.unsubmitted_ops.retain(|pending| pending.key != key);
-                let slot = self.op_slab.remove(key);
-                let kind = slot
-                    .op
-                    .into_completion(-libc::ECANCELED)
-                    .expect("not an internal operation");
-                self.ready_completions.push(Completion { user, kind });
-            }
-        }
     }
 
     /// See [`Ring::register_buffers`](crate::Ring::register_buffers).

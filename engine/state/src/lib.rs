@@ -16,6 +16,8 @@
 //!
 //! Nothing here starts a thread, opens a socket or reads a clock, so the node and the simulator
 //! drive the same code.
+//!
+//! This crate is internal to Quorate, and its API may change in any release.
 
 #![forbid(unsafe_code)]
 

@@ -36,7 +36,6 @@ use tempfile::TempDir;
 ///
 /// Dropping the cluster kills its processes. If a test is panicking at that time, the cluster
 /// prints the tail of every log, and `QUORATE_TEST_KEEP=1` keeps its temporary directory.
-#[non_exhaustive]
 pub struct Cluster<K = ()> {
     pub(crate) node_setup: K,
     /// The relays between the nodes. A node's relay refuses connections while the node is down.
@@ -279,11 +278,8 @@ impl<K> Cluster<K> {
     }
 
     /// Returns whether a node has a process that has not exited.
-    ///
-    /// # Errors
-    /// This check does not fail. The result type is part of the released signature.
-    pub fn is_running(&mut self, id: NodeId) -> io::Result<bool> {
-        Ok(!self.has_exited(id))
+    pub fn is_running(&self, id: NodeId) -> bool {
+        !self.has_exited(id)
     }
 
     fn has_exited(&self, id: NodeId) -> bool {

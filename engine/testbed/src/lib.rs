@@ -36,7 +36,7 @@ pub use cluster::{
     process::Process,
 };
 pub use conversation::Witness;
-pub use machine::{MachineLock, PortBlock, free_base_port, needs_file_system_override};
+pub use machine::{MachineLock, PortBlock, needs_file_system_override};
 pub use minio::Minio;
 pub use model_disk::{DiskIoCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};

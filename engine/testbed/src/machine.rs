@@ -176,19 +176,6 @@ impl PortBlock {
     }
 }
 
-/// Returns a base port at which the ports that `quorate dev` needs for `voters` voters are
-/// currently free. The ports do not stay reserved.
-///
-/// # Errors
-/// Returns an error if no port block is free.
-///
-/// # Panics
-/// Panics if there are more than 20 voters.
-pub fn free_base_port(voters: u16) -> Result<u16, Box<dyn Error>> {
-    assert!(voters <= NODES_MAX, "{voters} voters on {NODES_MAX} ports");
-    PortBlock::acquire().map(|ports| ports.base())
-}
-
 /// Returns whether a node in `dir` may need `log.dirs.any.file.system`.
 #[must_use]
 pub fn needs_file_system_override(dir: &Path) -> bool {

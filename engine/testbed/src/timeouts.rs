@@ -8,7 +8,6 @@ pub const SKIP_BOOTSTRAP_WAIT: (&str, &str) = ("internal.quorum.new.addresses", 
 
 /// How the nodes of a cluster detect the failure of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FailureDetection {
     /// No stall of a CPU or a disk replaces the leader, because the timeouts are longer than any
     /// wait of the harness. Use this unless the test is about the loss of a node.

@@ -51,7 +51,6 @@ pub(crate) enum StartupMode {
 
 /// The configuration of the `quorate` processes in a [`Cluster`].
 #[derive(Default)]
-#[non_exhaustive]
 pub struct ServerSetup {
     pub(crate) binary_path: PathBuf,
     pub(crate) startup_mode: StartupMode,

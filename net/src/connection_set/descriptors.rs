@@ -31,13 +31,6 @@ pub struct ConnectionShares {
 }
 
 impl ConnectionShares {
-    /// Derives connection limits from the file descriptor limit. Warns if clients get fewer than
-    /// `clients_wanted`.
-    #[must_use]
-    pub fn within(descriptors: usize, clients_wanted: usize) -> Self {
-        Self::configured(descriptors, (clients_wanted, true), None)
-    }
-
     /// Divides the file descriptors according to a node's settings, and warns if they do not
     /// suffice. Each side gets at least one connection.
     ///

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 /// Why an archive cannot be read, written or restored.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ArchiveError {
     /// A file is missing, damaged, or in the wrong place.
     #[error("{} {fault}", path.display())]

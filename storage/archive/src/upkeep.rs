@@ -30,7 +30,6 @@ pub(crate) struct CheckPosition {
 /// Whether a run has archived the users that the quorum keeps in its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum UserCoverage {
     /// The quorum has no such users, or the operator archives without them.
     #[default]

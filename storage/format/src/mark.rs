@@ -391,18 +391,6 @@ impl RunningChecksums {
 }
 
 impl GroupSums {
-    /// Computes the checksums of a write group. `data` starts at a block boundary, and its first
-    /// `prefix` bytes belong to earlier groups.
-    ///
-    /// # Panics
-    /// Panics if `data` exceeds the maximum group size.
-    #[must_use]
-    pub fn of(data: &[u8], prefix: usize) -> Self {
-        let mut block = [0; MARK_BYTES];
-        encode_checksums(data, prefix, &mut block);
-        Self::decode(&block, false).expect("just encoded")
-    }
-
     /// Returns the number of checksummed chunks.
     pub fn chunk_count(&self) -> usize {
         self.chunks.len()

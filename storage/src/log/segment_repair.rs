@@ -72,13 +72,6 @@ impl SegmentRepair {
         &self.read_plan.dir
     }
 
-    /// Returns the repair's end offset (exclusive): the end of the segment or of its committed
-    /// part.
-    #[must_use]
-    pub fn end(&self) -> Offset {
-        self.end_offset
-    }
-
     /// Runs the repair, blocking the calling thread.
     ///
     /// # Errors

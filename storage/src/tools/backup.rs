@@ -99,30 +99,6 @@ impl<D: Disk> std::fmt::Debug for Backup<'_, D> {
     }
 }
 
-impl<'a> Backup<'a> {
-    /// Creates a backup at `path` that is readable from offset `start`. `voters` holds the voter
-    /// set and cleanup policy.
-    ///
-    /// # Errors
-    /// Returns any I/O error.
-    pub fn begin(
-        path: &'a Path,
-        start: Offset,
-        cluster_id: &str,
-        voters: LoggedVoters,
-        groups: GroupOffsets,
-        conditions: Option<ConditionSettings>,
-        made_ms: i64,
-    ) -> Result<Self, StorageError> {
-        let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-        (state.group_offsets, state.condition_settings) = (groups, conditions);
-        let state = (state, None);
-        Self::begin_with_state(
-            &FileDisk, path, start, cluster_id, voters, state, 0, made_ms,
-        )
-    }
-}
-
 impl<'a, D: Disk> Backup<'a, D> {
     /// Creates a backup that stores the given [`DerivedState`]. If it also holds a serialized state
     /// machine, the caller must add those chunks before any other batch. `access_control_flags` is

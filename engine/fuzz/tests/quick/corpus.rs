@@ -51,7 +51,7 @@ fn every_regression_input_runs_without_a_panic() {
 /// with the targets.
 #[test]
 fn fuzz_targets_and_binaries_correspond_one_to_one() {
-    let fuzz = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
+    let fuzz = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../libfuzzer");
     let manifest = fs::read_to_string(fuzz.join("Cargo.toml")).expect("a manifest");
     let mut found: Vec<String> = fs::read_dir(fuzz.join("fuzz_targets"))
         .expect("the binaries")

@@ -207,7 +207,7 @@ pub(super) fn run_dev_quorum(args: DevArgs, logging: VoterLogging) -> Result<(),
     let mut settings = args.set;
     settings.extend(args.topic.map(|topic| (topic_key, topic)));
     match args.only {
-        None => Ok(dev::run_with_settings(&options, args.secure, &settings)?),
+        None => Ok(dev::run_quorum(&options, args.secure, &settings)?),
         Some(id) => Ok(run_node(dev::only(&options, id)?, Purpose::Trial)?),
     }
 }

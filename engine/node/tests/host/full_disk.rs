@@ -107,7 +107,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     assert_eq!(scrape(&admin)["quorate_disk_full"], 1.0);
     voter.wait_for_log(1, &["the disk is full"]);
     assert_eq!(read_all(&bootstrap).len(), taken, "what it took, it has");
-    assert!(voter.is_running(1)?);
+    assert!(voter.is_running(1));
 
     disk.free_space();
     wait_for("a node that takes records again", || {

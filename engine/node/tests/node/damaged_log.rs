@@ -74,7 +74,7 @@ fn corrupt_batch_is_refused_to_consumers_and_other_batches_are_served() -> TestR
             .produce(&batch(b"it goes on"))
             .is_ok_and(|answer| answer.error == 0)
     );
-    assert!(voter.is_running(1)?);
+    assert!(voter.is_running(1));
     voter.stop(1)?;
 
     let arguments = [

@@ -24,7 +24,7 @@ fn a_second_node_on_a_directory_is_refused_and_the_first_continues() -> TestResu
     symlink(&data_dir, &link)?;
     let second = fixed_voter().data_dir(1, &link).configure()?;
     assert_refused(&server(second.config(1)), &[&link.to_string_lossy()]);
-    assert!(first.is_running(1)?);
+    assert!(first.is_running(1));
 
     // The kernel releases the lock and the ports of a killed node, so a restart works immediately.
     first.kill(1)?;
@@ -141,6 +141,6 @@ fn second_node_with_a_symlink_to_a_locked_log_fails_to_start() -> TestResult {
     symlink(first.log_dir(1), &log)?;
     let words = ["is in use by another process", &log.to_string_lossy()];
     assert_refused(&server(second.config(1)), &words);
-    assert!(first.is_running(1)?);
+    assert!(first.is_running(1));
     Ok(())
 }

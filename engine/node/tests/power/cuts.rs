@@ -109,7 +109,7 @@ impl Run {
             pause(Duration::from_micros(self.rng.u64(..8_000)));
         }
         for id in victims {
-            assert!(self.quorum.voters.is_running(*id)?, "voter {id} has ended");
+            assert!(self.quorum.voters.is_running(*id), "voter {id} has ended");
             self.quorum.voters.signal(*id, Signal::KILL)?;
         }
         for id in victims {

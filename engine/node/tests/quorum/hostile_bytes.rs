@@ -85,7 +85,7 @@ impl TestedQuorum {
             "another leader or epoch"
         );
         for id in 1..=self.resident.len() as i32 {
-            assert!(self.voters.is_running(id)?, "voter {id} is gone");
+            assert!(self.voters.is_running(id), "voter {id} is gone");
         }
         for (now, before) in self.resident().iter().zip(&self.resident) {
             assert!(

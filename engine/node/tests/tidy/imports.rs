@@ -32,8 +32,6 @@ pub fn imports(src: &Path) -> Imports {
         let is_own = |import: &Names| import.len() > module.len() && import.starts_with(module);
         let imports = used_paths(text, module).into_iter();
         let imports = imports.filter(|(is_public, import)| !(*is_public && is_own(import)));
-        let imports =
-            imports.filter(|(_, import)| import.first().is_none_or(|top| top != "released"));
         let targets = imports.filter_map(|(_, import)| home(import, &sources, &reexports));
         (
             module.clone(),
@@ -74,7 +72,7 @@ fn read_modules(dir: &Path, parent: &[String], into: &mut BTreeMap<Names, String
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let stem = path.file_stem().unwrap().to_string_lossy().into_owned();
-        if ["tests", "main", "released"].contains(&&*stem) {
+        if ["tests", "main"].contains(&&*stem) {
             continue;
         }
         let module = match stem.as_str() {

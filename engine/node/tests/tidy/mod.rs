@@ -298,7 +298,7 @@ fn file_length_and_top_level_file_count_stay_within_limits() {
 #[test]
 fn replica_crate_uses_no_thread_file_socket_or_ring() {
     for (path, text) in files("rs") {
-        if !path.starts_with("engine/replica/src") || path.ends_with("released.rs") {
+        if !path.starts_with("engine/replica/src") {
             continue;
         }
         for word in [

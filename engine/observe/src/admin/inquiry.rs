@@ -143,11 +143,6 @@ impl Respondent {
         self.is_leader_view_requested.swap(false, Ordering::Relaxed)
     }
 
-    /// Sends a status to the admin listener without blocking.
-    pub fn answer(&mut self, status: NodeStatus) {
-        self.send_status_with_details(status, StatusDetails::default());
-    }
-
     pub(crate) fn send_status_with_details(&mut self, status: NodeStatus, details: StatusDetails) {
         self.answered_request_number = self.latest_request_number.load(Ordering::Acquire);
         match self

@@ -16,7 +16,6 @@ const MENTIONED_CPU_WAIT_US: u64 = 1_000;
 
 /// What the leader reports. The fields are empty if the leader is a Kafka node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LatencyReport {
     /// The latency of recent commits, if any was measured.
     pub commit_latency: Option<CommitLatency>,
@@ -37,7 +36,6 @@ struct EncodedReport {
 
 /// The latency of recent commits, and the stage that takes the most time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CommitLatency {
     /// The mean time from the arrival of a request to its commit.
     pub mean_us: u64,
@@ -54,7 +52,6 @@ pub struct CommitLatency {
 /// A stage in which a commit can spend its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Stage {
     /// The request waits on the leader before it is appended.
     Queue,
@@ -72,7 +69,6 @@ pub enum Stage {
 
 /// One voter's part in the latency of commits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct VoterLatency {
     /// The voter's node id.
     pub id: NodeId,
@@ -90,7 +86,6 @@ pub struct VoterLatency {
 
 /// The location of a node's status page.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StatusPage {
     /// The address of the page.
     pub url: String,

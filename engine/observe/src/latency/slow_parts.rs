@@ -8,7 +8,6 @@ use std::fmt;
 
 /// A part of a voter that has been slow for ten seconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SlowPart {
     /// The voter that has the slow part.
     pub node_id: NodeId,

@@ -123,15 +123,8 @@ impl Counts {
         }
     }
 
-    /// Returns the number of values less than `bound`. Exact if `bound` is a power of two or 1.5
-    /// times one.
-    #[must_use]
-    pub fn below(&self, bound: u64) -> u64 {
-        self.buckets.iter().take(2 * bucket_for_value(bound)).sum()
-    }
-
-    /// Returns the number of values less than or equal to `bound`. Exact for the same bounds as
-    /// [`Self::below`].
+    /// Returns the number of values less than or equal to `bound`. Exact if `bound` is a power of
+    /// two or 1.5 times one.
     #[must_use]
     pub fn at_most(&self, bound: u64) -> u64 {
         self.buckets

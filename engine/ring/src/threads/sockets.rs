@@ -141,13 +141,6 @@ impl Sockets {
         }
     }
 
-    /// Removes a waiting operation from its socket's queue.
-    pub(super) fn remove_waiting_op(&mut self, key: OpKey, op: &Op) {
-        let number = op.socket().expect("a socket operation").as_raw_fd() as usize;
-        let queue = self.states_by_fd[number].waiting_ops_mut(Direction::from_op(op));
-        queue.retain(|waiting| *waiting != key);
-    }
-
     /// Returns whether a listener must be retried without waiting for an event.
     pub(super) fn has_listeners_to_resume(&self) -> bool {
         !self.listeners_to_resume.is_empty()
@@ -389,20 +382,6 @@ fn attempt_send_vectored(socket: &OwnedFd, parts: &[Bytes]) -> AttemptOutcome {
             buf: Vec::new(),
             result: result.map_err(Into::into),
         }),
-    }
-}
-
-/// Builds the completion of a cancelled operation. A partial send reports its byte count.
-pub(super) fn cancelled_completion(op: Op) -> CompletionKind {
-    match op {
-        Op::Send { buf, sent, .. } if sent > 0 => CompletionKind::Sent {
-            buf,
-            result: Ok(sent),
-        },
-        op => {
-            let ended = op.into_completion(-libc::ECANCELED);
-            ended.expect("not an internal operation")
-        }
     }
 }
 

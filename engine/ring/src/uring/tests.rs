@@ -330,32 +330,6 @@ fn incomplete_linked_chain_is_refused() {
     });
 }
 
-fn cancelling_what_was_not_submitted_gives_the_buffer_back() {
-    let mut ring = tiny();
-    let file = scratch_file();
-    ring.recv(&file, Vec::with_capacity(10), 5);
-    ring.write(&file, 0, block(1), 5, false);
-    ring.cancel_socket_ops(5);
-    let done = run(&mut ring, 2);
-    match &done[0].kind {
-        CompletionKind::Received {
-            buf,
-            result: Err(error),
-        } => {
-            assert_eq!((buf.capacity(), buf.len()), (10, 0));
-            assert_eq!(error.raw_os_error(), Some(libc::ECANCELED));
-        }
-        other => panic!("{other:?}"),
-    }
-    assert!(matches!(
-        done[1].kind,
-        CompletionKind::Wrote {
-            result: Ok(4096),
-            ..
-        }
-    ));
-}
-
 #[allow(clippy::disallowed_methods)] // measures the sleep
 fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
     let mut ring = Uring::new(&RingConfig {
@@ -481,7 +455,6 @@ pub(crate) fn all() -> Vec<crate::harness::Trial> {
         late_write_of_an_old_wake_up_does_not_swallow_the_next,
         completions_beyond_the_queue_are_fetched_from_the_kernel,
         incomplete_linked_chain_is_refused,
-        cancelling_what_was_not_submitted_gives_the_buffer_back,
         a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps,
     ]
 }

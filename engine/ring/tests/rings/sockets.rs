@@ -18,14 +18,12 @@ pub fn all() -> Vec<crate::harness::Trial> {
         echo_returns_what_each_client_sent,
         tiny_ring_serves_more_connections_than_its_queues_hold,
         connect_reaches_a_listener_or_reports_a_refusal,
-        connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled,
+        connect_that_nobody_answers_ends_when_it_is_shut_down,
         receive_appends_to_the_buffer,
         quiet_sends_into_a_full_socket_lose_nothing,
         large_send_goes_in_parts_and_loses_nothing,
         quiet_send_is_reported_with_the_next_completion_or_timeout,
         send_to_a_closed_connection_is_an_error_not_a_signal,
-        cancelled_receive_gives_its_buffer_back_and_others_go_on,
-        cancelled_accept_ends_and_can_begin_again,
         dropping_the_ring_cancels_its_receives_and_accepts,
     ]
 }
@@ -211,27 +209,21 @@ fn run_briefly(ring: &mut Ring) -> Completion {
     panic!("the connection attempt goes on");
 }
 
-fn connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled(engine: Engine) {
+fn connect_that_nobody_answers_ends_when_it_is_shut_down(engine: Engine) {
     let (_socket, address, _fill) = deaf();
     let mut ring = ring(engine, 8);
-    let ends = |ring: &mut Ring, end: &dyn Fn(&mut Ring, &Arc<OwnedFd>)| {
-        let socket = tcp_socket();
-        ring.connect(&socket, address, 1);
-        let mut out = Vec::new();
-        ring.turn(Wait::No, &mut out).unwrap();
-        assert!(out.is_empty());
-        end(ring, &socket);
-        let kind = run_briefly(ring).kind;
-        assert!(
-            matches!(kind, CompletionKind::Connected(Err(_))),
-            "{kind:?}"
-        );
-    };
-    ends(&mut ring, &|_, socket| {
-        // This returns `ENOTCONN` but still aborts the connect.
-        let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
-    });
-    ends(&mut ring, &|ring, _| ring.cancel_all_of(1));
+    let socket = tcp_socket();
+    ring.connect(&socket, address, 1);
+    let mut out = Vec::new();
+    ring.turn(Wait::No, &mut out).unwrap();
+    assert!(out.is_empty());
+    // This returns `ENOTCONN` but still aborts the connect.
+    let _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Both);
+    let kind = run_briefly(&mut ring).kind;
+    assert!(
+        matches!(kind, CompletionKind::Connected(Err(_))),
+        "{kind:?}"
+    );
 }
 
 fn receive_appends_to_the_buffer(engine: Engine) {
@@ -368,50 +360,6 @@ fn send_to_a_closed_connection_is_an_error_not_a_signal(engine: Engine) {
         matches!(kind, CompletionKind::Sent { result: Err(_), .. })
     });
     assert!(failed);
-}
-
-fn cancelled_receive_gives_its_buffer_back_and_others_go_on(engine: Engine) {
-    let (_first_peer, first) = pair();
-    let (second_peer, second) = pair();
-    let mut ring = ring(engine, 8);
-    let mut out = Vec::new();
-    ring.recv(&first, Vec::with_capacity(100), 1);
-    ring.recv(&second, Vec::with_capacity(200), 2);
-    ring.turn(Wait::No, &mut out).unwrap();
-    ring.cancel_all_of(1);
-    let done = run(&mut ring, 1).remove(0);
-    let CompletionKind::Received { buf, result } = done.kind else {
-        panic!("{:?}", done.kind)
-    };
-    assert_eq!((done.user, buf.capacity()), (1, 100));
-    assert_eq!(result.unwrap_err().raw_os_error(), Some(libc::ECANCELED));
-
-    (&second_peer).write_all(b"still here").unwrap();
-    let done = run(&mut ring, 1).remove(0);
-    assert_eq!(done.user, 2);
-    assert!(matches!(
-        done.kind,
-        CompletionKind::Received { result: Ok(10), .. }
-    ));
-}
-
-fn cancelled_accept_ends_and_can_begin_again(engine: Engine) {
-    let (listener, address) = listen();
-    let mut ring = ring(engine, 8);
-    ring.accept(&listener, 1);
-    ring.turn(Wait::No, &mut Vec::new()).unwrap();
-    ring.cancel_all_of(1);
-    let kind = run(&mut ring, 1).remove(0).kind;
-    assert!(
-        matches!(kind, CompletionKind::AcceptEnded { error: Some(_) }),
-        "{kind:?}"
-    );
-    let _client = TcpStream::connect(address).unwrap();
-    ring.accept(&listener, 2);
-    assert!(matches!(
-        run(&mut ring, 1)[0].kind,
-        CompletionKind::Accepted { .. }
-    ));
 }
 
 fn dropping_the_ring_cancels_its_receives_and_accepts(engine: Engine) {

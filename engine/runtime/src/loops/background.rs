@@ -109,10 +109,6 @@ pub enum Done {
         /// The resolved addresses, in order of preference.
         result: io::Result<Vec<SocketAddr>>,
     },
-    /// The leader's description of the quorum, or `None` if it did not respond.
-    LeaderSaid(Option<DescribeQuorumPartitionResponse>),
-    /// The id of a forwarded request, and the leader's response if there is one.
-    Forwarded(u64, Option<ApiResponse>),
 }
 
 /// A handle through which a loop submits background jobs and receives their results.

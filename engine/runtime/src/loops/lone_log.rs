@@ -241,10 +241,4 @@ impl LoneLog {
     pub fn counters(&self) -> Counters {
         self.ring.counters()
     }
-
-    /// Returns the log's metrics.
-    #[must_use]
-    pub fn metrics(&self) -> &LogMetrics {
-        &self.metrics
-    }
 }

@@ -235,14 +235,6 @@ impl RaftLoop {
         }
     }
 
-    /// Runs until the node has shut down.
-    ///
-    /// # Errors
-    /// Fails if the disk or the ring failed.
-    pub fn run(self) -> Result<(), LoopError> {
-        self.run_with_state_machine(None).map(drop)
-    }
-
     /// Runs until shutdown, with an optional state machine. Returns the reason if a failed or
     /// missing state machine stopped the node.
     pub(crate) fn run_with_state_machine(
@@ -417,9 +409,6 @@ impl RaftLoop {
                     replica.on_repaired(now, &done.segment_repair, done.result);
                 }
                 Done::Checked(checked) => self.quorum_member.on_checked(now, checked),
-                Done::LeaderSaid(_) | Done::Forwarded(..) => {
-                    unreachable!("the loop asks the leader itself")
-                }
                 Done::Resolved { endpoint, result } => {
                     self.peers.on_resolved(&mut self.ring, &endpoint, result);
                 }

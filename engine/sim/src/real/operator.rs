@@ -140,7 +140,7 @@ impl FaultInjector {
 
     /// Sends a terminating signal to a voter, unless it has already exited.
     fn send_exit_signal(&mut self, id: NodeId, signal: Signal) -> Result<(), Box<dyn Error>> {
-        if self.voters.is_running(id)? {
+        if self.voters.is_running(id) {
             self.exiting_voters.insert(id);
             self.voters.signal(id, signal)?;
         }
@@ -148,7 +148,7 @@ impl FaultInjector {
     }
 
     fn pause(&mut self, id: NodeId, length: Duration) -> Result<String, Box<dyn Error>> {
-        if self.voters.is_running(id)? {
+        if self.voters.is_running(id) {
             self.voters.signal(id, Signal::STOP)?;
             self.schedule_undo(length, FaultUndo::Continue(id));
         }
@@ -200,7 +200,7 @@ impl FaultInjector {
 
     fn undo_fault(&mut self, repair: FaultUndo) -> Result<(), Box<dyn Error>> {
         match repair {
-            FaultUndo::Start(id) if self.voters.is_running(id)? => {
+            FaultUndo::Start(id) if self.voters.is_running(id) => {
                 if self.exiting_voters.contains(&id) {
                     // The process has not exited yet.
                     self.schedule_undo(EXIT_POLL_INTERVAL, FaultUndo::Start(id));
@@ -210,7 +210,7 @@ impl FaultInjector {
                 self.check_stopped_voter_log(id)?;
                 self.start(id)?;
             }
-            FaultUndo::Continue(id) if self.voters.is_running(id)? => {
+            FaultUndo::Continue(id) if self.voters.is_running(id) => {
                 self.voters.signal(id, Signal::CONT)?;
             }
             FaultUndo::Continue(_) => {}
@@ -278,7 +278,7 @@ impl FaultInjector {
         }
         let deadline = Instant::now() + EXIT_TIMEOUT;
         for id in self.voter_ids() {
-            while self.voters.is_running(id)? {
+            while self.voters.is_running(id) {
                 if Instant::now() > deadline {
                     return Err(format!("voter {id} does not stop within {EXIT_TIMEOUT:?}").into());
                 }

@@ -92,9 +92,10 @@ fn common_name_matches_host(certificate: &CertificateDer<'_>, host: &ServerName<
     }
 }
 
-/// Generates the signature verification methods, which delegate to rustls.
+/// Generates the signature verification methods, which delegate to rustls. The argument is the path
+/// of the verifier's field with the supported algorithms.
 macro_rules! signatures_by_rustls {
-    () => {
+    ($($algorithms:tt)+) => {
         fn verify_tls12_signature(
             &self,
             message: &[u8],
@@ -105,7 +106,7 @@ macro_rules! signatures_by_rustls {
                 message,
                 &MaskedCertificate::new(certificate).der_for_webpki,
                 signature,
-                &self.trust_store.signature_algorithms,
+                &self.$($algorithms)+,
             )
         }
 
@@ -119,12 +120,12 @@ macro_rules! signatures_by_rustls {
                 message,
                 &MaskedCertificate::new(certificate).der_for_webpki,
                 signature,
-                &self.trust_store.signature_algorithms,
+                &self.$($algorithms)+,
             )
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.trust_store.signature_algorithms.supported_schemes()
+            self.$($algorithms)+.supported_schemes()
         }
     };
 }
@@ -168,7 +169,7 @@ impl ServerCertVerifier for ServerVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    signatures_by_rustls!();
+    signatures_by_rustls!(trust_store.signature_algorithms);
 }
 
 impl ServerCertVerifier for AcceptAnyServerVerifier {
@@ -183,37 +184,7 @@ impl ServerCertVerifier for AcceptAnyServerVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(
-            message,
-            &MaskedCertificate::new(certificate).der_for_webpki,
-            signature,
-            &self.0,
-        )
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(
-            message,
-            &MaskedCertificate::new(certificate).der_for_webpki,
-            signature,
-            &self.0,
-        )
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
-    }
+    signatures_by_rustls!(0);
 }
 
 impl ClientCertVerifier for ClientVerifier {
@@ -249,5 +220,5 @@ impl ClientCertVerifier for ClientVerifier {
         Ok(ClientCertVerified::assertion())
     }
 
-    signatures_by_rustls!();
+    signatures_by_rustls!(trust_store.signature_algorithms);
 }

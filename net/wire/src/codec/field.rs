@@ -339,55 +339,36 @@ impl<T: Field> Field for Option<Vec<T>> {
     }
 }
 
-impl<T: Field> Field for Few<T> {
-    fn encoded_size_min(layout: WireFormat) -> usize {
-        Vec::<T>::encoded_size_min(layout)
-    }
-    #[inline]
-    fn read_into(
-        &mut self,
-        r: &mut Reader<'_>,
-        layout: WireFormat,
-        at: &'static str,
-    ) -> Result<(), DecodeError> {
-        let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
-        read_elements(self, count, r, layout, at)
-    }
-    #[inline]
-    fn write(
-        &self,
-        w: &mut Writer,
-        layout: WireFormat,
-        at: &'static str,
-    ) -> Result<(), EncodeError> {
-        write_elements(self, w, layout, at)
-    }
+macro_rules! array_fields {
+    ($($array:ident),*) => {$(
+        impl<T: Field> Field for $array<T> {
+            fn encoded_size_min(layout: WireFormat) -> usize {
+                Option::<Vec<T>>::encoded_size_min(layout)
+            }
+            #[inline]
+            fn read_into(
+                &mut self,
+                r: &mut Reader<'_>,
+                layout: WireFormat,
+                at: &'static str,
+            ) -> Result<(), DecodeError> {
+                let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
+                read_elements(self, count, r, layout, at)
+            }
+            #[inline]
+            fn write(
+                &self,
+                w: &mut Writer,
+                layout: WireFormat,
+                at: &'static str,
+            ) -> Result<(), EncodeError> {
+                write_elements(self, w, layout, at)
+            }
+        }
+    )*};
 }
 
-impl<T: Field> Field for Vec<T> {
-    fn encoded_size_min(layout: WireFormat) -> usize {
-        Option::<Self>::encoded_size_min(layout)
-    }
-    #[inline]
-    fn read_into(
-        &mut self,
-        r: &mut Reader<'_>,
-        layout: WireFormat,
-        at: &'static str,
-    ) -> Result<(), DecodeError> {
-        let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
-        read_elements(self, count, r, layout, at)
-    }
-    #[inline]
-    fn write(
-        &self,
-        w: &mut Writer,
-        layout: WireFormat,
-        at: &'static str,
-    ) -> Result<(), EncodeError> {
-        write_elements(self, w, layout, at)
-    }
-}
+array_fields!(Vec, Few);
 
 #[inline]
 fn read_elements<T: Field>(
