@@ -25,7 +25,7 @@ mod report;
 mod systems;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use commands::commit_cost::{costs, echo, loops, stages};
+use commands::commit_cost::{costs, loops, stages};
 use commands::comparisons::{
     compare, etcd_api, fleet, keys, kubernetes, libraries, readers, rivals, volumes,
 };
@@ -95,11 +95,6 @@ enum Command {
     Scale(scale::Arguments),
     /// Measure commits during a segment roll, a full read, and the catch-up of a follower
     Disturbed(disturbed::Arguments),
-    /// Measure the same clients with a server that only responds, without consensus and disk
-    ///
-    /// Connections, requests and codecs are those of `commit`. The difference between both results
-    /// is the cost of consensus and three disks.
-    Echo(echo::Arguments),
     /// Compare Quorate with etcd, Kafka and NATS in one run: latency, rate, CPU and disk
     ///
     /// Run `bench/peers/get` first, and build with `--features peers`. The command starts the nodes
@@ -193,7 +188,7 @@ enum Command {
     /// One of the three members that `floor` starts
     #[command(hide = true)]
     FloorMember(systems::floor::MemberArguments),
-    /// The server that `echo` starts
+    /// The server that `compare --peers echo` starts
     #[command(hide = true)]
     EchoServer,
 }
@@ -233,7 +228,6 @@ fn run(command: Command) -> Outcome<()> {
         Command::Reading(arguments) => reading::run(&arguments),
         Command::Scale(arguments) => scale::run(&arguments),
         Command::Disturbed(arguments) => disturbed::run(&arguments),
-        Command::Echo(arguments) => echo::run(&arguments),
         Command::EchoServer => systems::echo::server::serve(),
         Command::Failover(arguments) => failover::run(&arguments),
         Command::SlowVoter(arguments) => slow_voter::run(&arguments),

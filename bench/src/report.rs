@@ -9,7 +9,6 @@ mod defects;
 mod etcd;
 mod failover;
 mod fleet;
-mod functions;
 mod keys;
 mod kubernetes;
 mod libraries;
@@ -52,13 +51,12 @@ const PAGES: [&str; 12] = [
     "storage",
 ];
 
-const TOPICS: [&str; 16] = [
+const TOPICS: [&str; 15] = [
     "all",
     "performance",
     "scale",
     "peers",
     "storage",
-    "functions",
     "failover",
     "defects",
     "readers",
@@ -73,8 +71,7 @@ const TOPICS: [&str; 16] = [
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// The report. `all` writes all pages but `functions`, which needs the source tree. `scale` and
-    /// `peers` are parts of the performance report
+    /// The report. `all` writes all pages. `scale` and `peers` are parts of the performance report
     #[arg(value_parser = TOPICS, default_value = "performance")]
     topic: String,
     /// Directory for the report. Default: perf-reports, with --quick target/perf-reports
@@ -196,7 +193,6 @@ fn write(report: Report<'_>) -> Outcome<()> {
     let text = match report.page_name() {
         "performance" => performance::write(&report, &mut missed)?,
         "storage" => storage::write(&report)?,
-        "functions" => functions::write(&report)?,
         "snapshots" => snapshots::write(&report)?,
         "security" => security::write(&report)?,
         "libraries" => libraries::write(&report)?,

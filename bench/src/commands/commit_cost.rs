@@ -1,6 +1,5 @@
 //! The commands that show what a commit costs.
 
 pub(crate) mod costs;
-pub(crate) mod echo;
 pub(crate) mod loops;
 pub(crate) mod stages;

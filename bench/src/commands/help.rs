@@ -37,7 +37,7 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Find out what a commit costs",
-        &["stages", "costs", "loops", "echo"],
+        &["stages", "costs", "loops"],
     ),
     (
         "Measure the storage engine",

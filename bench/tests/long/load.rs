@@ -1,4 +1,4 @@
-//! Smoke tests of the `echo`, `commit`, `compare`, `settings` and `volumes` benchmarks.
+//! Smoke tests of the `commit`, `compare`, `settings` and `volumes` benchmarks.
 
 use crate::common::{BENCH, bench, build_without_uring};
 use std::net::TcpListener;
@@ -38,13 +38,6 @@ fn commit_ends_with_an_unreachable_rate_and_reports_its_unsent_commits() {
     assert_eq!(shortfall["offered_per_s"], 1e8, "{rows}");
     let unsent = shortfall["unsent_commits"].as_u64().unwrap();
     assert!((49_000_000..=50_000_000).contains(&unsent), "{rows}");
-}
-
-#[test]
-fn the_echo_server_responds_to_one_and_to_many_clients() {
-    let rows = bench(&["echo", "--clients", "1,40", "--seconds", "0.2"]);
-    assert!(rows[0]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
-    assert!(rows[1]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
 }
 
 #[test]
