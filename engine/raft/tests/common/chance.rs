@@ -25,6 +25,11 @@ impl Chance {
         self.0 % bound
     }
 
+    /// Returns a number from `low` to `high`, including both.
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
+        low + self.below(high - low + 1)
+    }
+
     pub fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         let bound = u64::try_from(from.len()).expect("a count");
         from[usize::try_from(self.below(bound)).expect("an index")]

@@ -5,19 +5,12 @@
 //! its invariants, and always sets its next deadline in the future. It does not check what else a
 //! malicious peer could achieve.
 
+use crate::common::chance::Chance;
 use crate::common::peers::{FromPeer, open, store_identity_files};
 use quorate_raft::*;
 
-struct Chance(u64);
-
+/// Extreme values for the fields of messages.
 impl Chance {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % bound
-    }
-
     fn number(&mut self) -> i64 {
         let extremes = [i64::MIN, i64::MAX, i64::MAX - 1, -1];
         match self.below(12) {

@@ -5,6 +5,7 @@
 //! flush time to each log write, and four flushes to each election state and each new epoch in the
 //! log.
 
+use crate::common::chance::Chance;
 use crate::replica::{FromPeer, config, open, store_identity_files};
 use quorate_raft::*;
 use std::cmp::Reverse;
@@ -20,17 +21,6 @@ const ELECTION_TIMEOUT: u64 = 1_000 * MS;
 
 /// The flushes that it takes to replace a state file on ext4.
 const FLUSHES_PER_FILE: u64 = 4;
-
-struct Chance(u64);
-
-impl Chance {
-    fn between(&mut self, low: u64, high: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        low + self.0 % (high - low + 1)
-    }
-}
 
 #[derive(Clone, Debug)]
 enum Event {
