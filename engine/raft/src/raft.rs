@@ -268,7 +268,8 @@ impl Raft {
         self.earliest_deadline(self.discovery.next_check_at)
     }
 
-    /// Works like [`Raft::next_deadline`], but ignores the periodic check whether to probe addresses.
+    /// Works like [`Raft::next_deadline`], but ignores the periodic check whether to probe
+    /// addresses.
     #[must_use]
     pub fn next_protocol_deadline(&self) -> Option<Instant> {
         self.earliest_deadline(None)

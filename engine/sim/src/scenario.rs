@@ -328,8 +328,8 @@ impl Scenario {
         self.tombstones_ms * 98 / 100
     }
 
-    /// Returns whether the planted bug makes nodes accept every process with a voter's id. Such runs
-    /// have no stray processes.
+    /// Returns whether the planted bug makes nodes accept every process with a voter's id. Such
+    /// runs have no stray processes.
     pub(crate) fn ignores_process_ids(&self) -> bool {
         self.has_planted_bug(Mutant::EndedSessionCounts)
     }

@@ -244,7 +244,8 @@ impl Raft {
         })
     }
 
-    /// Implements the planted bug [`Mutant::LeaderFlaps`]: any voter that is faster right now takes over.
+    /// Implements the planted bug [`Mutant::LeaderFlaps`]: any voter that is faster right now takes
+    /// over.
     fn verdict_without_hysteresis(
         &self,
         latest: &Survey,

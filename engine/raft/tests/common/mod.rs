@@ -284,8 +284,8 @@ pub struct Node {
     pub conflicts: u32,
     /// The identity of the node's latest process, if it has ever started.
     process: Option<Introduction>,
-    /// Whether the follower has dropped its first records, because it had to store the epoch in which
-    /// it joined first. It fetches them again after a backoff.
+    /// Whether the follower has dropped its first records, because it had to store the epoch in
+    /// which it joined first. It fetches them again after a backoff.
     must_fetch_again: bool,
 }
 
@@ -938,8 +938,8 @@ impl Cluster {
         }
     }
 
-    /// Returns the identity and the stamp with which a message from `sender` arrives at replica `to`.
-    /// `sent` is what the sender has attached, which is nothing for a synthetic message.
+    /// Returns the identity and the stamp with which a message from `sender` arrives at replica
+    /// `to`. `sent` is what the sender has attached, which is nothing for a synthetic message.
     fn arriving_sender(
         &self,
         sent: Option<(Introduction, SenderMetadata)>,

@@ -192,6 +192,10 @@ fn address_correction_keeps_the_reassignment_target() {
     settle(&mut cluster, "the log has the old address", |cluster| {
         record_of(cluster, first).voters.get(third) == Some(&moved)
     });
+    // A Kafka node asks for the correction itself.
+    insist(&mut cluster, |cluster| {
+        change_by(cluster, first, &VoterChange::Update(moved.clone()))
+    });
     let record = record_of(&cluster, first);
     let target = &record.reassignment.as_ref().expect("it goes on").target;
     assert!(target.iter().any(|key| key.id == 6));
@@ -213,12 +217,12 @@ fn replacement_disk_does_not_count_as_the_old_voter() {
     node.config.local.directory_id.0[0] = 7;
     cluster.start(third);
     settle(&mut cluster, "it does not read", |cluster| {
-        cluster.raft(third).log_end_offset() > Offset(0)
+        Some(cluster.raft(third).log_end_offset()) >= cluster.nodes[&first].high_watermark
     });
     cut_off(&mut cluster, &[second, 4, 5, 6]);
     let appended = cluster.raft(first).log_end_offset();
     assert!(cluster.append(first));
-    run_for(&mut cluster, first, 400);
+    run_for(&mut cluster, first, 1_500);
     assert!(!is_committed(&cluster, first, appended));
 }
 

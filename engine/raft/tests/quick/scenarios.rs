@@ -8,8 +8,8 @@
 //! REWRITE=1 cargo test -p quorate-raft --test quick scenarios::
 //! ```
 //!
-//! All identity guards are active, as on a node. The trace omits discovery probes, and the responses
-//! to them that name no leader.
+//! All identity guards are active, as on a node. The trace omits discovery probes, and the
+//! responses to them that name no leader.
 //!
 //! In the commands below, replicas are named by id, and brackets mark optional arguments.
 //!
