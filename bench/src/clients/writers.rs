@@ -26,7 +26,6 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct Commit {
     /// The ID of the leader that acknowledged the commit.
     pub(crate) voter: i32,
-    pub(crate) base_offset: i64,
     /// The time at which the request was sent.
     pub(crate) sent_at: Instant,
     /// The time at which the response arrived.
@@ -121,11 +120,6 @@ impl Writers {
         }
     }
 
-    /// Removes and returns all queued commits, without blocking.
-    pub(crate) fn drain_commits(&self) -> Vec<Commit> {
-        self.commits.try_iter().collect()
-    }
-
     fn next_commit(&mut self, matches: impl Fn(&Commit) -> bool) -> Outcome<Commit> {
         let timeout = self.commit_timeout;
         let end = Instant::now() + timeout;
@@ -171,10 +165,9 @@ impl Writer {
         while !self.should_stop.load(Ordering::Acquire) {
             let sent_at = Instant::now();
             session.produce(0)?;
-            if let Some(base_offset) = wait_for_ack(&mut stream, &mut session)? {
+            if wait_for_ack(&mut stream, &mut session)?.is_some() {
                 self.commits.send(Commit {
                     voter: self.voter,
-                    base_offset,
                     sent_at,
                     acked_at: Instant::now(),
                 })?;

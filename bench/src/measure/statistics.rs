@@ -1,19 +1,11 @@
 //! Summarizes repeated measurements.
 
-use std::time::Duration;
-
 /// Returns the median, or `None` if `values` is empty.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
     let upper = values.get(values.len() / 2)?;
     let lower = values[(values.len() - 1) / 2];
     Some(lower.midpoint(*upper))
-}
-
-/// Returns the median of `times` in microseconds with one decimal, or NaN if there are none.
-pub(crate) fn median_us(times: &[Duration]) -> f64 {
-    let tenths = times.iter().map(|time| time.as_nanos() as f64 / 100.0);
-    median(tenths.collect()).unwrap_or(f64::NAN).round() / 10.0
 }
 
 /// Returns the median of each figure over all `rounds`, or NaN if there are none.

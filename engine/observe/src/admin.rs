@@ -43,7 +43,7 @@ use inquiry::{Inquirer, NodeStatus, Silence};
 use process::{SegmentCounter, SegmentFileStats};
 use prometheus::ScrapeInputs;
 use quorate_net::peers::Traffic;
-use quorate_raft::{Endpoint, NodeId};
+use quorate_raft::NodeId;
 use quorate_replica::Now;
 use quorate_security::Guard;
 use quorate_wire::describe_quorum::DescribedProblem;

@@ -54,13 +54,6 @@ pub enum CompletionKind {
     },
     /// An `fdatasync` finished.
     Flushed(io::Result<()>),
-    /// A file `read` finished.
-    Read {
-        /// The caller's buffer, filled from the start.
-        buf: AlignedBuf,
-        /// The number of bytes read, where 0 means end of file.
-        result: io::Result<usize>,
-    },
 }
 
 /// How `Ring::turn` waits when no completion is ready.

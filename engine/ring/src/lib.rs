@@ -31,18 +31,17 @@
 //!
 //! ```
 //! use quorate_ring::{AlignedBuf, CompletionKind, Ring, RingConfig, Wait};
-//! use std::{fs::File, os::fd::OwnedFd, sync::Arc};
+//! use std::{os::fd::OwnedFd, sync::Arc};
 //!
 //! let mut ring = Ring::new(&RingConfig::default())?;
-//! let file = Arc::new(OwnedFd::from(File::open("/proc/self/exe")?));
-//! ring.read(&file, 0, AlignedBuf::zeroed(4096), 1);
+//! let file = Arc::new(OwnedFd::from(tempfile::tempfile()?));
+//! ring.write(&file, 0, AlignedBuf::zeroed(4096), 1, false);
 //! let mut done = Vec::new();
 //! while done.is_empty() {
 //!     ring.turn(Wait::Until { timeout: None }, &mut done)?;
 //! }
-//! let CompletionKind::Read { buf, result } = &done[0].kind else { panic!() };
+//! let CompletionKind::Wrote { result, .. } = &done[0].kind else { panic!() };
 //! assert_eq!(*result.as_ref().unwrap(), 4096);
-//! assert_eq!(&buf[1..4], b"ELF");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

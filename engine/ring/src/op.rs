@@ -64,11 +64,6 @@ pub(crate) enum Op {
     Flush {
         file: Arc<OwnedFd>,
     },
-    Read {
-        file: Arc<OwnedFd>,
-        position: u64,
-        buf: AlignedBuf,
-    },
     /// The internal eventfd read that a wake-up completes.
     Wake {
         state: Arc<WakeState>,
@@ -107,7 +102,7 @@ impl Op {
     /// Returns whether this is a disk operation, which completes regardless of any peer. Only these
     /// count against the completion queue's capacity, because socket operations may wait forever.
     pub(crate) fn is_disk_io(&self) -> bool {
-        matches!(self, Op::Write { .. } | Op::Flush { .. } | Op::Read { .. })
+        matches!(self, Op::Write { .. } | Op::Flush { .. })
     }
 
     /// Returns whether the operation must be resubmitted after `result`: a successful accept, or an
@@ -124,9 +119,7 @@ impl Op {
     /// Returns whether `result` is a full success, which allows a linked operation to start.
     pub(crate) fn is_full_success(&self, result: i32) -> bool {
         match self {
-            Op::Write { buf, .. } | Op::Read { buf, .. } => {
-                usize::try_from(result).is_ok_and(|count| count == buf.len())
-            }
+            Op::Write { buf, .. } => usize::try_from(result).is_ok_and(|count| count == buf.len()),
             _ => result >= 0,
         }
     }
@@ -191,7 +184,7 @@ impl Op {
     /// Returns the operation's file, or `None` for socket and internal operations.
     pub(crate) fn file(&self) -> Option<&Arc<OwnedFd>> {
         match self {
-            Op::Write { file, .. } | Op::Flush { file } | Op::Read { file, .. } => Some(file),
+            Op::Write { file, .. } | Op::Flush { file } => Some(file),
             _ => None,
         }
     }
@@ -261,16 +254,6 @@ impl Op {
             Op::Flush { file } => on_file!(known, file, |fd| opcode::Fsync::new(fd)
                 .flags(types::FsyncFlags::DATASYNC)
                 .build()),
-            Op::Read {
-                file,
-                position,
-                buf,
-            } => {
-                let len = capped_transfer_len(buf.len());
-                opcode::Read::new(uring_fd(file), buf.as_mut_ptr(), len)
-                    .offset(*position)
-                    .build()
-            }
             Op::Wake { state } => {
                 let fd = types::Fd(state.raw_fd());
                 opcode::Read::new(fd, state.eventfd_read_buffer_ptr(), 8).build()
@@ -306,10 +289,6 @@ impl Op {
                 result: result_to_byte_count(result),
             },
             Op::Flush { .. } => CompletionKind::Flushed(result_to_byte_count(result).map(drop)),
-            Op::Read { buf, .. } => CompletionKind::Read {
-                buf,
-                result: result_to_byte_count(result),
-            },
             Op::Wake { .. } | Op::Timer { .. } => return None,
         })
     }

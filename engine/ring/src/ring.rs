@@ -262,19 +262,6 @@ impl Ring {
         }
     }
 
-    /// Reads up to `buf.len()` bytes at byte `position`.
-    pub fn read(&mut self, file: &Arc<OwnedFd>, position: u64, buf: AlignedBuf, user: u64) {
-        self.queue_op(
-            Op::Read {
-                file: file.clone(),
-                position,
-                buf,
-            },
-            user,
-            false,
-        );
-    }
-
     /// Submits queued operations, waits according to `wait` if none has completed, and appends
     /// completions to `out`.
     ///

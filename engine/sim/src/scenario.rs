@@ -15,10 +15,9 @@
 //!   machines also stall for up to 16 s.
 
 use crate::faults::plan::{Planned, generate_fault_plan};
-use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::world::queue::{MS, Nanos, S, US};
-use quorate_raft::{BootstrapPolicy, HandOver, NodeId, SlowDisk};
+use quorate_raft::{BootstrapPolicy, HandOver, Mutant, NodeId, SlowDisk};
 use std::fmt;
 
 /// The minimum transfer rate, in bytes per second, at which a node considers a response to be

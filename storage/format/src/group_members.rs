@@ -5,7 +5,7 @@
 //! |---|---|
 //! | 2 | version, 0 |
 //! | 2, n | name of the group, UTF-8 |
-//! | 4, n | the members, as `stored.rs` in `quorate_replica::groups` writes them. Empty: there are none |
+//! | 4, n | the members, as the replica's `group/stored.rs` writes them. Empty: there are none |
 //!
 //! The record is written when a rebalance ends and when the group becomes empty. Members receive
 //! their assignments only after it is committed. A LeaderChange record without the tagged field

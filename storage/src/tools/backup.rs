@@ -7,15 +7,13 @@
 use crate::disk::Disk;
 use crate::disk::file_disk::FileDisk;
 use crate::error::{RecoveryError, StorageError};
-use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::derived::DerivedState;
 use crate::log::producers::ProducerLimits;
 use crate::snapshot::check::check_batches_via_mmap;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use quorate_format::{
-    BatchHeader, ConditionSettings, LoggedVoters, SnapshotHeader, SnapshotLogRange,
-    StateImageMetadata,
+    BatchHeader, LoggedVoters, SnapshotHeader, SnapshotLogRange, StateImageMetadata,
 };
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};

@@ -497,8 +497,8 @@ all records. With compact, it retains the latest record of each key, and a recor
 deletes its key. With delete, old records expire according to retention.bytes and retention.ms.
 
 The setting conditions=on enables conditional writes and reads by key, and cannot be combined with
-cleanup.policy=delete. All voters must be running when it is first enabled, and Kafka cannot read the
-log afterwards.
+cleanup.policy=delete. All voters must be running when it is first enabled, and Kafka cannot read
+the log afterwards.
 
 If an existing installation has static voters, run `quorate quorum upgrade` first.
 

@@ -84,8 +84,12 @@ pub fn copy_files(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("a directory") {
         let path = entry.expect("an entry").path();
-        let name = path.file_name().expect("a name");
-        fs::copy(&path, to.join(name)).expect("a copy");
+        let target = to.join(path.file_name().expect("a name"));
+        if path.is_dir() {
+            copy_files(&path, &target);
+        } else {
+            fs::copy(&path, target).expect("a copy");
+        }
     }
 }
 
@@ -120,4 +124,13 @@ fn offset_at(mut log: &[u8], mut position: usize) -> Option<i64> {
         position -= batch.bytes.len();
         log = &log[batch.bytes.len()..];
     }
+}
+
+/// Returns the `directory.id` of a formatted data directory.
+pub fn directory_id(data_dir: &Path) -> String {
+    let meta = fs::read_to_string(data_dir.join("meta.properties")).expect("a formatted directory");
+    let id = meta
+        .lines()
+        .find_map(|line| line.strip_prefix("directory.id="));
+    id.expect("a directory id").to_owned()
 }

@@ -5,6 +5,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
+use crate::common::log_files::copy_files;
 use crate::common::{
     FailureDetection, TestResult, assert_refused, contents, fixed_voter, fixed_voters, format,
     pause, read_all, server, voters, wait_for,
@@ -318,7 +319,7 @@ fn directories_of_release_0_1_open_with_all_their_records() -> TestResult {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/release-0.1");
     for kind in ["clean", "killed"] {
         let mut voter = fixed_voter().configure()?;
-        copy_dir(&stored.join(kind), &voter.data_dir(1));
+        copy_files(&stored.join(kind), &voter.data_dir(1));
         voter.start_all()?;
         voter.append("new\n")?;
         let mut expected: Vec<String> = Vec::new();
@@ -334,19 +335,6 @@ fn directories_of_release_0_1_open_with_all_their_records() -> TestResult {
         }
     }
     Ok(())
-}
-
-fn copy_dir(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a directory");
-    for entry in fs::read_dir(from).expect("a directory") {
-        let path = entry.expect("an entry").path();
-        let target = to.join(path.file_name().expect("a name"));
-        if path.is_dir() {
-            copy_dir(&path, &target);
-        } else {
-            fs::copy(&path, &target).expect("a copy");
-        }
-    }
 }
 
 /// The error names the file whose format version is unknown.

@@ -132,7 +132,7 @@ fn misspelled_config_key_is_reported_with_its_line_and_a_suggestion() -> TestRes
 /// The node locks the log directory as well as the data directory.
 #[test]
 fn second_node_with_a_symlink_to_a_locked_log_fails_to_start() -> TestResult {
-    let mut first = fixed_voter().start()?;
+    let first = fixed_voter().start()?;
     let second = fixed_voter().configure()?;
     fs::create_dir(second.data_dir(1))?;
     let meta = |dir: PathBuf| dir.join("meta.properties");

@@ -1,6 +1,7 @@
 //! Copied configurations, copied data directories and differing voter lists: no acknowledged record
 //! is lost, and the log names both processes.
 
+use crate::common::log_files::directory_id;
 use crate::common::{
     FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, format, run, s, voter_list, wait_for,
     wait_within,
@@ -15,14 +16,6 @@ fn replace_disk(voters: &Voters, id: i32) -> TestResult {
     fs::remove_dir_all(voters.data_dir(id))?;
     format(voters.config(id), &["--cluster-id", CLUSTER_ID]).expect_success();
     Ok(())
-}
-
-fn directory_id(data_dir: &Path) -> String {
-    let meta = fs::read_to_string(data_dir.join("meta.properties")).expect("a formatted directory");
-    let line = meta
-        .lines()
-        .find_map(|line| line.strip_prefix("directory.id="));
-    line.expect("a directory id").to_owned()
 }
 
 /// Node 4 runs with a copy of a voter's configuration, including its `node.id`.

@@ -222,7 +222,10 @@ pub fn answers(request: &Request, response: &Response) -> bool {
 /// Returns whether `message` is a discovery probe, or a response to one that names no leader. A
 /// replica without a leader probes all addresses every second, so traces leave these out.
 pub fn is_idle_probe(message: &Message) -> bool {
-    let names_leader = matches!(&message.payload, Payload::Response(Response::Fetch(fetch), _) if fetch.leader.leader_id.is_some());
+    let names_leader = match &message.payload {
+        Payload::Response(Response::Fetch(fetch), _) => fetch.leader.leader_id.is_some(),
+        _ => false,
+    };
     is_probe_peer_id(message.known_as) && !names_leader
 }
 

@@ -7,7 +7,7 @@
 use crate::completion::{Completion, CompletionKind};
 use crate::op::Op;
 use crate::waker::Waker;
-use rustix::io::{Errno, ReadWriteFlags, pread, pwrite, pwritev2};
+use rustix::io::{Errno, ReadWriteFlags, pwrite, pwritev2};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
@@ -241,11 +241,6 @@ fn execute_disk_op(op: &mut Op) -> i32 {
             dsync: true,
         } => pwritev2(file, &[IoSlice::new(buf)], *position, ReadWriteFlags::DSYNC),
         Op::Flush { file } => rustix::fs::fdatasync(file).map(|()| 0),
-        Op::Read {
-            file,
-            position,
-            buf,
-        } => pread(file, &mut buf[..], *position),
         _ => unreachable!("not a disk operation"),
     };
     match result {

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | `ECANCELED` | The kernel has no worker. Block devices never report this error. | rerouted |
 //! | `ECANCELED` in a chain | An earlier operation may have failed. | returned |
-//! | `ENOMEM` of a read or a plain write | The kernel could not allocate the request. | rerouted |
+//! | `ENOMEM` of a plain write | The kernel could not allocate the request. | rerouted |
 //! | any other error of a flush or a synchronous write | The flush may have run. | returned |
 //! | any other error, or a short count | The caller decides whether to write again. | returned |
 //!
@@ -64,7 +64,7 @@ impl DiskOffload {
 pub(super) fn hit_host_resource_limit(op: &Op, result: i32) -> bool {
     match -result {
         libc::ECANCELED => op.is_disk_io(),
-        libc::ENOMEM => matches!(op, Op::Write { dsync: false, .. } | Op::Read { .. }),
+        libc::ENOMEM => matches!(op, Op::Write { dsync: false, .. }),
         _ => false,
     }
 }

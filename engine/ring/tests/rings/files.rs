@@ -14,7 +14,6 @@ use std::sync::Arc;
 pub fn all() -> Vec<crate::harness::Trial> {
     on_both_engines![
         random_writes_give_the_file_that_pwrite_gives,
-        reads_return_what_was_written_and_end_at_the_end,
         failed_write_returns_its_buffer_and_its_errno,
         short_write_is_reported_and_breaks_its_chain,
         dropping_the_ring_waits_for_its_writes,
@@ -148,35 +147,6 @@ fn taken_back(done: Completion) -> AlignedBuf {
         CompletionKind::Wrote { buf, .. } => buf,
         other => panic!("{other:?}"),
     }
-}
-
-fn reads_return_what_was_written_and_end_at_the_end(engine: Engine) {
-    let dir = scratch();
-    let path = dir.path().join("file");
-    let bytes: Vec<u8> = (0..3 * BLOCK).map(|at| ((at * 31) >> 3) as u8).collect();
-    std::fs::write(&path, &bytes).unwrap();
-    let file = OpenOptions::new()
-        .read(true)
-        .custom_flags(libc::O_DIRECT)
-        .open(&path)
-        .unwrap();
-    let mut ring = ring(engine, 8);
-    let file = shared(file);
-    for (position, len, got) in [(0, 4096, 4096), (4096, 8192, 8192), (8192, 8192, 4096)] {
-        ring.read(&file, position, AlignedBuf::zeroed(len), 9);
-        let done = run(&mut ring, 1).remove(0);
-        let CompletionKind::Read { buf, result } = done.kind else {
-            panic!("{:?}", done.kind)
-        };
-        assert_eq!(result.unwrap(), got);
-        assert!(buf[..got] == bytes[position as usize..position as usize + got]);
-    }
-    ring.read(&file, 3 * BLOCK, AlignedBuf::zeroed(4096), 9);
-    let done = run(&mut ring, 1).remove(0);
-    assert!(matches!(
-        done.kind,
-        CompletionKind::Read { result: Ok(0), .. }
-    ));
 }
 
 fn failed_write_returns_its_buffer_and_its_errno(engine: Engine) {

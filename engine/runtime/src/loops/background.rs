@@ -47,8 +47,6 @@ use quorate_storage::{
     SnapshotRead, read_quorum_state, write_quorum_state, write_quorum_state_without_voters,
     write_voter_holders,
 };
-use quorate_wire::ApiResponse;
-use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::fs::statvfs;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};

@@ -9,13 +9,12 @@ use crate::machine::cpu_usage::SharedCpuUsage;
 use bytes::Bytes;
 use quorate_format::{BatchHeader, stamp};
 use quorate_observe::clock::Clock;
-use quorate_observe::metrics::LogMetrics;
 use quorate_raft::{Epoch, Offset};
 use quorate_ring::{Completion, Counters, Engine, Ring, RingConfig, RingError, Wait};
 use quorate_storage::disk_io::{DiskOps, FlushMethod};
 use quorate_storage::{
-    DerivedState, FileDisk, LogConfig, LogEvent, RecoveryError, RecoveryReport, StampedBatch,
-    StorageError, open_log,
+    DerivedState, FileDisk, LogConfig, LogEvent, RecoveryError, StampedBatch, StorageError,
+    open_log,
 };
 use std::io;
 use std::sync::Arc;
@@ -53,12 +52,10 @@ pub struct LoneLog {
     clock: Clock,
     driver: LogDriver,
     background_jobs: Background,
-    metrics: Arc<LogMetrics>,
     completions: Vec<Completion>,
     appended_end: Offset,
     flushed_end: Offset,
     is_closed: bool,
-    recovery_report: RecoveryReport,
     producer_state: DerivedState,
 }
 
@@ -90,14 +87,13 @@ impl LoneLog {
             &SharedCpuUsage::default(),
             || (),
         )?;
-        let metrics = Arc::new(LogMetrics::default());
         let mut driver = LogDriver::new(
             opened.writer,
             &mut ring,
             DISK_OP_TAGS,
             method,
             background_jobs.clone(),
-            Arc::clone(&metrics),
+            Arc::default(),
         );
         driver.stop_noting();
         Ok(Self {
@@ -105,20 +101,12 @@ impl LoneLog {
             clock: Clock::new(),
             driver,
             background_jobs,
-            metrics,
             completions: Vec::new(),
             appended_end: opened.log_end,
             flushed_end: opened.log_end,
             is_closed: false,
-            recovery_report: opened.report,
             producer_state: opened.producers,
         })
-    }
-
-    /// Returns the recovery report from opening the log.
-    #[must_use]
-    pub fn report(&self) -> &RecoveryReport {
-        &self.recovery_report
     }
 
     /// Stamps `batch` with the next offset and appends it.
@@ -210,18 +198,6 @@ impl LoneLog {
             self.turn(Wait::Until { timeout: None })?;
         }
         Ok(())
-    }
-
-    /// Returns whether the next segment has been preallocated.
-    #[must_use]
-    pub fn has_spare(&self) -> bool {
-        self.driver.has_spare()
-    }
-
-    /// Returns the number of segment rolls since the log was opened.
-    #[must_use]
-    pub fn rolls(&self) -> u64 {
-        self.driver.stats().rolls
     }
 
     /// Returns the exclusive end offset of the appended records.

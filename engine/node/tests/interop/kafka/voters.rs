@@ -1,6 +1,7 @@
 //! Tests of voter changes with Kafka's nodes and tools. Each implementation adds the other as a
 //! voter, and Kafka's tools upgrade and reassign a Quorate quorum.
 
+use crate::common::log_files::directory_id;
 use crate::common::{
     CommandResult, FailureDetection, TOPIC, TestResult, WAIT_TIMEOUT, fixed_voters, run, wait_for,
 };
@@ -29,15 +30,6 @@ fn line_of(described: &str, id: i32) -> String {
     let mut lines = described.lines();
     let line = lines.find(|line| line.split_whitespace().next() == Some(&id.to_string()));
     line.unwrap_or_default().to_owned()
-}
-
-/// Reads the `directory.id` of a data directory.
-fn directory_id(data: &Path) -> String {
-    let meta = fs::read_to_string(data.join("meta.properties")).expect("an identity");
-    let id = meta
-        .lines()
-        .find_map(|line| line.strip_prefix("directory.id="));
-    id.expect("a directory id").to_owned()
 }
 
 /// Creates a topic while both nodes are voters, so that the commit needs the Quorate node.
