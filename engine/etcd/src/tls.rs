@@ -138,16 +138,14 @@ impl Files {
 
     /// Loads the revocation list and combines it with the allowed certificate names.
     pub fn load_certificate_rules(&self) -> Result<CertificateRules, String> {
-        let list = (!self.crl_file.is_empty()).then(|| read(&self.crl_file));
-        CertificateRules::new(
-            list.transpose()?.as_deref(),
-            &self.allowed_common_names,
-            &self.allowed_host_names,
-        )
-        .map_err(|error| match &*self.crl_file {
-            "" => error,
-            path => format!("cannot use {path}: {error}"),
-        })
+        let (common_names, host_names) = (&self.allowed_common_names, &self.allowed_host_names);
+        // The names are checked first, so that the file is not blamed for their errors.
+        let rules = CertificateRules::new(None, common_names, host_names)?;
+        match &*self.crl_file {
+            "" => Ok(rules),
+            path => CertificateRules::new(Some(&read(path)?), common_names, host_names)
+                .map_err(|error| format!("cannot use {path}: {error}")),
+        }
     }
 
     pub fn client_config(&self) -> Result<ClientConfig, String> {

@@ -350,11 +350,13 @@ impl Observer {
         self.status_responder.set_cluster_id(id);
     }
 
-    /// Records the idle time from `worked` to `now`, when the loop returns from the kernel.
-    pub fn on_returned(&self, worked: Instant, now: Instant) {
+    /// Records the idle period that ends at `now`, when the loop returns from the kernel.
+    pub fn on_idle_ended(&self, idle_since: Instant, now: Instant) {
+        const NOT_IDLE: u64 = 0;
         let raft = &self.metrics.raft;
-        raft.idle_since.set(0);
-        raft.idle.record(now, now.0.saturating_sub(worked.0), 1);
+        raft.idle_since.set(NOT_IDLE);
+        let (idle_ns, periods) = (now.0.saturating_sub(idle_since.0), 1);
+        raft.idle.record(now, idle_ns, periods);
     }
 
     /// Returns the metrics, so that the loop can publish the values of its other components.

@@ -247,19 +247,6 @@ impl ClientService {
         )
     }
 
-    /// Handles a client request. The response is added to `responses` by this call or a later one.
-    pub fn on_request(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        lane: Lane,
-        origin: Origin,
-        mut request: ApiRequest,
-        responses: &mut Vec<Answer>,
-    ) {
-        self.handle_request(now, replica, lane, origin, &mut request, responses);
-    }
-
     pub(crate) fn recycle_fetch_response(
         &mut self,
         replica: &mut Replica,

@@ -46,7 +46,7 @@ pub use command::{CommandResult, QUORATE, Running, quorate, run};
 pub use dev::Dev;
 pub use door::{Door, Socket};
 pub use load::{Acked, Load, LoadReport, RecordId};
-pub use log_files::{assert_same_logs, committed_bytes, copy_files, is_sealed};
+pub use log_files::{assert_same_logs, committed_bytes, copy_files, directory_id, is_sealed};
 pub use loop_disk::{Kind, LoopDisk, succeeds};
 pub use metrics::{Samples, parse_metrics, scrape};
 pub use mounted::Mounted;

@@ -5,7 +5,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::log_files::copy_files;
+use crate::common::copy_files;
 use crate::common::{
     FailureDetection, TestResult, assert_refused, contents, fixed_voter, fixed_voters, format,
     pause, read_all, server, voters, wait_for,

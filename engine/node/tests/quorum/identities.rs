@@ -1,14 +1,13 @@
 //! Copied configurations, copied data directories and differing voter lists: no acknowledged record
 //! is lost, and the log names both processes.
 
-use crate::common::log_files::directory_id;
+use crate::common::directory_id;
 use crate::common::{
     FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, format, run, s, voter_list, wait_for,
     wait_within,
 };
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 /// Wipes and formats the data directory of a node.

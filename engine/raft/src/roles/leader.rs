@@ -349,13 +349,14 @@ impl Raft {
         }
     }
 
-    /// Sets whether a leader withholds new records from the replicas that have all committed ones.
+    /// Sets whether a leader withholds uncommitted records from the replicas that have reached the
+    /// high watermark. The driver uses this to send several appends in one Fetch response.
     ///
-    /// Their Fetches are parked as if the log had not grown, and the first [`Raft::finish_turn`]
-    /// after the hold answers them. The driver uses this to send several appends in one response.
-    pub fn set_withholding_records(&mut self, holds: bool) {
+    /// Their Fetches stay parked as if the log had not grown. Once withholding is switched off, the
+    /// next [`Raft::finish_turn`] answers them.
+    pub fn set_withholding_records(&mut self, should_withhold: bool) {
         if let State::Leader(leader) = &mut self.state {
-            leader.is_withholding_records = holds;
+            leader.is_withholding_records = should_withhold;
         }
     }
 

@@ -7,7 +7,7 @@
 use crate::replica::*;
 use quorate_raft::*;
 
-fn stamp(id: u64) -> SenderMetadata {
+fn metadata_with_history(id: u64) -> SenderMetadata {
     SenderMetadata {
         history_id: HistoryId {
             restore_origin_id: 0,
@@ -39,7 +39,7 @@ fn open_node(
 /// Starts voter 1 of three, which has stored the history `id` and the offset `committed`.
 fn voter(election: ElectionState, end: i64, id: u64, committed: i64) -> Replica {
     let history = StoredHistory {
-        history_id: stamp(id).history_id,
+        history_id: metadata_with_history(id).history_id,
         committed_offset: Offset(committed),
         ..StoredHistory::default()
     };
@@ -138,7 +138,7 @@ fn respond(
 /// Completes and returns the replica's next write of its history file, if one is due.
 ///
 /// The history files store the log's identity, its committed offset and the bootstrap state.
-fn store(replica: &mut Replica) -> Option<HistoryWrite> {
+fn complete_history_write(replica: &mut Replica) -> Option<HistoryWrite> {
     let write = replica.raft.next_history_write(replica.now)?;
     replica.raft.on_history_written(replica.now, true);
     Some(write)
@@ -153,14 +153,14 @@ fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<SenderMetadata>; 2]) 
         leader.elapse(500);
         fetch(leader, 2, stamps[0]);
         fetch(leader, 3, stamps[1]);
-        store(leader);
+        complete_history_write(leader);
     }
 }
 
 #[test]
 fn request_from_an_unrelated_log_history_changes_no_state() {
     let mut leader = leader(5);
-    let other = Some(stamp(6));
+    let other = Some(metadata_with_history(6));
     assert_eq!(
         fetch(&mut leader, 2, other),
         ErrorCode::INCONSISTENT_VOTER_SET
@@ -180,7 +180,10 @@ fn request_from_an_unrelated_log_history_changes_no_state() {
     );
     assert_eq!(leader.raft.rejected_peers().len(), 1);
     // The same Fetch is accepted with a matching history id, or without a stamp.
-    assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
+    assert_eq!(
+        fetch(&mut leader, 2, Some(metadata_with_history(5))),
+        ErrorCode::NONE
+    );
     assert_eq!(fetch(&mut leader, 3, None), ErrorCode::NONE);
     assert_eq!(leader.raft.high_watermark(), Some(Offset(4)));
 }
@@ -191,7 +194,11 @@ fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
         is_bootstrapping: true,
         ..stamp(0)
     };
-    for (stamp, end) in [(stamp(6), 3), (founding, 3), (stamp(5), 5)] {
+    for (stamp, end) in [
+        (metadata_with_history(6), 3),
+        (founding, 3),
+        (metadata_with_history(5), 5),
+    ] {
         let mut follower = voter(election(1, Some(2)), 3, 5, 0);
         respond(
             &mut follower,
@@ -225,7 +232,10 @@ fn requests_of_an_unsupported_release_change_nothing_until_it_is_upgraded() {
         PeerRejectionReason::UnsupportedRelease
     );
 
-    assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
+    assert_eq!(
+        fetch(&mut leader, 2, Some(metadata_with_history(5))),
+        ErrorCode::NONE
+    );
     assert!(leader.raft.acknowledged_by(2).is_some());
 }
 
@@ -267,7 +277,7 @@ fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
     for (stamp, is_pending) in [
         (None, false),
         (Some(choosing), true),
-        (Some(stamp(5)), true),
+        (Some(metadata_with_history(5)), true),
     ] {
         respond(&mut follower, stamp, fetch_response(2, 1, None), &[]);
         assert_eq!(
@@ -276,7 +286,7 @@ fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
             "{stamp:?}"
         );
     }
-    store(&mut follower).expect("the id");
+    complete_history_write(&mut follower).expect("the id");
     assert!(!follower.raft.is_storing_history_id());
 }
 
@@ -285,21 +295,21 @@ fn follower_stores_the_history_id_durably_and_the_committed_offset_lazily() {
     let mut follower = voter(election(1, Some(2)), 3, 0, 0);
     respond(
         &mut follower,
-        Some(stamp(5)),
+        Some(metadata_with_history(5)),
         fetch_response(2, 1, Some(3)),
         &[],
     );
-    let write = store(&mut follower).expect("the id");
+    let write = complete_history_write(&mut follower).expect("the id");
     assert_eq!((write.content.history_id.id, write.needs_fsync), (5, true));
     respond(
         &mut follower,
-        Some(stamp(5)),
+        Some(metadata_with_history(5)),
         fetch_response(2, 1, Some(5)),
         &[batch(3, 5, 1)],
     );
-    assert_eq!(store(&mut follower), None);
+    assert_eq!(complete_history_write(&mut follower), None);
     follower.elapse(1_000);
-    let write = store(&mut follower).expect("the offset");
+    let write = complete_history_write(&mut follower).expect("the offset");
     assert_eq!(
         (write.content.committed_offset, write.needs_fsync),
         (Offset(5), false)
@@ -314,23 +324,28 @@ fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
         let stamp = leader.raft.sender_metadata();
         (stamp.history_id.id, stamp.is_bootstrapping)
     };
-    let first = store(&mut leader).expect("a write").content;
+    let first = complete_history_write(&mut leader)
+        .expect("a write")
+        .content;
     assert_eq!((first.history_id.id, first.joined_epoch), (0, Epoch(1)));
     assert_eq!(announced(&leader), (0, true));
-    assert_ne!(fetch(&mut leader, 3, Some(stamp(5))), ErrorCode::NONE);
-    fetch(&mut leader, 2, Some(stamp(0)));
+    assert_ne!(
+        fetch(&mut leader, 3, Some(metadata_with_history(5))),
+        ErrorCode::NONE
+    );
+    fetch(&mut leader, 2, Some(metadata_with_history(0)));
     assert_eq!(announced(&leader), (0, true));
-    store(&mut leader);
+    complete_history_write(&mut leader);
     assert_eq!(announced(&leader), (GENERATED_HISTORY_ID, false));
 }
 
 #[test]
 fn leader_of_a_legacy_log_generates_a_history_id_only_if_all_voters_lack_an_id() {
-    let none = Some(stamp(0));
+    let none = Some(metadata_with_history(0));
     for (stamps, id) in [
         ([none, none], GENERATED_HISTORY_ID),
         ([none, None], GENERATED_HISTORY_ID),
-        ([none, Some(stamp(5))], 5),
+        ([none, Some(metadata_with_history(5))], 5),
     ] {
         let mut leader = leader(0);
         fetch_for_a_while(&mut leader, stamps);
@@ -361,18 +376,23 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
         readable_log_version: 0,
         ..stamp(5)
     });
-    fetch(&mut leader, 2, Some(stamp(5)));
+    fetch(&mut leader, 2, Some(metadata_with_history(5)));
     fetch(&mut leader, 3, reads_only_version_0);
     assert_eq!(
         (upgrade(&mut leader), wanted(&leader)),
         (waits_for(&[3]), 0)
     );
-    fetch(&mut leader, 3, Some(stamp(5)));
+    fetch(&mut leader, 3, Some(metadata_with_history(5)));
     assert_eq!(
         (upgrade(&mut leader), wanted(&leader)),
         (waits_for(&[2, 3, 1]), 1)
     );
-    assert_eq!(store(&mut leader).expect("a write").log_version, Some(1));
+    assert_eq!(
+        complete_history_write(&mut leader)
+            .expect("a write")
+            .log_version,
+        Some(1)
+    );
     fetch(&mut leader, 2, stored);
     assert_eq!(upgrade(&mut leader), waits_for(&[3]));
     fetch(&mut leader, 3, stored);
@@ -385,34 +405,36 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
 }
 
 #[test]
-fn parked_fetch_of_an_old_release_observer_is_answered_before_a_log_version_upgrade() {
-    let mut leader = leader(5);
-    let stored = Some(SenderMetadata {
+fn observer_that_cannot_read_a_new_log_version_gets_neither_its_records_nor_a_vote() {
+    const HISTORY_ID: u64 = 5;
+    const OBSERVER: NodeId = 4;
+    let mut leader = leader(HISTORY_ID);
+    let has_stored_version_1 = Some(SenderMetadata {
         stored_log_version: 1,
-        ..stamp(5)
+        ..metadata_with_history(HISTORY_ID)
     });
+    let voter = |id| Voter {
+        key: key(id),
+        endpoint: endpoint(id),
+    };
     for id in [2, 3] {
-        fetch(&mut leader, id, stored);
-        leader.raft.on_voter_candidate(Voter {
-            key: key(id),
-            endpoint: endpoint(id),
-        });
+        fetch(&mut leader, id, has_stored_version_1);
+        leader.raft.on_voter_candidate(voter(id));
     }
-    assert!(
-        leader
-            .raft
-            .upgrade_voters(leader.now, &mut Outputs::new())
-            .is_err()
-    );
-    store(&mut leader);
-    let token = RequestToken(7_000);
+    // The first attempt fails, because the leader has yet to store the version itself.
+    let first_attempt = leader.raft.upgrade_voters(leader.now, &mut Outputs::new());
+    assert!(first_attempt.is_err());
+    complete_history_write(&mut leader);
+
+    // The observer fetches at the end of the log, so its Fetch is parked.
+    let (token, epoch, log_end) = (RequestToken(7_000), 2, 4);
     let too_old = Some(SenderMetadata {
         readable_log_version: 0,
-        ..stamp(5)
+        ..metadata_with_history(HISTORY_ID)
     });
     let waiting = Request::Fetch(FetchRequest {
-        high_watermark: None,
-        ..fetch_request(4, 2, at(4, 2))
+        high_watermark: None, // so that a newer one does not end the wait
+        ..fetch_request(OBSERVER, epoch, at(log_end, epoch))
     });
     leader.act(|raft, now, out| raft.on_peer_request(now, token, None, too_old, &waiting, out));
     assert_eq!(leader.answer(token), None);
@@ -422,17 +444,13 @@ fn parked_fetch_of_an_old_release_observer_is_answered_before_a_log_version_upgr
     };
     assert_eq!(response.records_from, None);
 
-    // The observer was caught up before the upgrade, but its release is too old for a voter.
+    // The observer was caught up before the upgrade, but it cannot become a voter.
     for id in [2, 3] {
-        fetch(&mut leader, id, stored);
+        fetch(&mut leader, id, has_stored_version_1);
     }
-    let observer = Voter {
-        key: key(4),
-        endpoint: endpoint(4),
-    };
-    let change = VoterChange::Add(observer);
+    let change = VoterChange::Add(voter(OBSERVER));
     let added = (leader.raft).change_voters(leader.now, &change, &mut Outputs::new());
-    assert_eq!(added, Err(VoterChangeError::Unsupported(vec![4])));
+    assert_eq!(added, Err(VoterChangeError::Unsupported(vec![OBSERVER])));
 }
 
 #[test]
@@ -444,8 +462,13 @@ fn static_voter_log_starting_with_a_snapshot_requires_a_newer_log_version() {
     let config = config(1, &[1, 2, 3]);
     let stored = stored_state(&config, election(1, None), restored);
     let mut voter = Replica::open(config, stored).with_manual_identity_files();
-    assert_eq!(store(&mut voter).expect("a write").log_version, Some(1));
-    assert_eq!(store(&mut voter), None);
+    assert_eq!(
+        complete_history_write(&mut voter)
+            .expect("a write")
+            .log_version,
+        Some(1)
+    );
+    assert_eq!(complete_history_write(&mut voter), None);
 }
 
 #[test]
@@ -464,9 +487,17 @@ fn voter_reports_a_log_version_only_after_persisting_it() {
     let stored = |follower: &Replica| follower.raft.sender_metadata().stored_log_version;
     assert!(follower.raft.next_history_write(follower.now).is_some());
     follower.raft.on_history_written(follower.now, false);
-    assert_eq!((stored(&follower), store(&mut follower)), (0, None));
+    assert_eq!(
+        (stored(&follower), complete_history_write(&mut follower)),
+        (0, None)
+    );
     follower.elapse(1_000);
-    assert_eq!(store(&mut follower).expect("a retry").log_version, Some(1));
+    assert_eq!(
+        complete_history_write(&mut follower)
+            .expect("a retry")
+            .log_version,
+        Some(1)
+    );
     assert_eq!(stored(&follower), 1);
 }
 
@@ -480,13 +511,13 @@ fn reformatted_sole_voter_does_not_lead_while_its_old_quorum_contacts_it() {
     ] {
         let mut alone = sole_voter(restore_origin_id, id);
         alone.elapse(1);
-        store(&mut alone);
+        complete_history_write(&mut alone);
         // An observer from another history does not make the leader resign.
-        fetch(&mut alone, 4, Some(stamp(5)));
+        fetch(&mut alone, 4, Some(metadata_with_history(5)));
         assert_eq!(alone.raft.role(), Role::Leader);
         for _ in 0..20 {
             let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
-            send(&mut alone, Some(stamp(5)), &vote);
+            send(&mut alone, Some(metadata_with_history(5)), &vote);
             alone.elapse(1_000);
             assert_eq!(alone.raft.role(), role);
         }
@@ -523,7 +554,7 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
             now,
             token,
             Some(&sender),
-            Some(stamp(HISTORY_ID)),
+            Some(metadata_with_history(HISTORY_ID)),
             &request,
             out,
         )
@@ -537,11 +568,14 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
 
 #[test]
 fn sole_voter_of_a_legacy_log_waits_to_learn_the_history_id_from_observers() {
-    for (observer, id) in [(Some(stamp(5)), 5), (None, GENERATED_HISTORY_ID)] {
+    for (observer, id) in [
+        (Some(metadata_with_history(5)), 5),
+        (None, GENERATED_HISTORY_ID),
+    ] {
         let mut alone = open_node(&[1], election(1, None), 3, StoredHistory::default());
         for _ in 0..6 {
             alone.elapse(500);
-            store(&mut alone);
+            complete_history_write(&mut alone);
             fetch(&mut alone, 4, observer);
         }
         assert_eq!(alone.raft.history_id().id, id);
@@ -606,7 +640,7 @@ fn vote_from_an_empty_log_is_ignored_only_by_a_candidate_with_a_legacy_log() {
         let (_, id, _) = (replica.take_sent().into_iter())
             .rfind(|(to, _, request)| *to == 2 && matches!(request, Request::Vote(_)))
             .expect("a pre-vote");
-        let mut voter = stamp(0);
+        let mut voter = metadata_with_history(0);
         voter.log_lineage.last_epoch = last_epoch;
         replica.act(|raft, now, out| {
             raft.on_peer_response(
@@ -627,14 +661,15 @@ fn vote_from_an_empty_log_is_ignored_only_by_a_candidate_with_a_legacy_log() {
 fn sole_voter_stores_its_history_id_before_its_first_record() {
     let config = config(1, &[1]);
     let options = start_options(&config);
-    let mut stored = None;
-    let store = |write: &HistoryWrite| {
-        stored = Some((write.content.history_id.id, write.needs_fsync));
-        true
+    let mut written = None;
+    let store_history = |write: &HistoryWrite| {
+        assert!(write.needs_fsync);
+        written = Some(write.content.history_id.id);
+        true // The write has succeeded.
     };
     let (empty, out) = (StoredState::default(), &mut Outputs::new());
-    let raft = Raft::open(config, empty, options, store, Instant(0), out);
-    assert_eq!(stored, Some((GENERATED_HISTORY_ID, true)));
+    let raft = Raft::open(config, empty, options, store_history, Instant(0), out);
+    assert_eq!(written, Some(GENERATED_HISTORY_ID));
     assert_eq!(raft.history_id().id, GENERATED_HISTORY_ID);
     assert_eq!(raft.log_end_offset(), Offset(0));
 }
@@ -667,7 +702,7 @@ fn empty_replica_persists_the_leader_epoch_before_accepting_records() {
         follower.raft.log_end_offset()
     };
     assert_eq!(serve(&mut follower), Offset(0));
-    let write = store(&mut follower).expect("the epoch");
+    let write = complete_history_write(&mut follower).expect("the epoch");
     assert_eq!(
         (write.content.joined_epoch, write.needs_fsync),
         (Epoch(4), true)

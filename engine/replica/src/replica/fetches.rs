@@ -11,8 +11,8 @@ use quorate_raft::{
 
 impl Replica {
     /// See [`Raft::set_withholding_records`](quorate_raft::Raft::set_withholding_records).
-    pub fn set_withholding_records(&mut self, holds: bool) {
-        self.raft.set_withholding_records(holds);
+    pub fn set_withholding_records(&mut self, should_withhold: bool) {
+        self.raft.set_withholding_records(should_withhold);
     }
 
     /// See [`Raft::set_has_readers`](quorate_raft::Raft::set_has_readers).

@@ -1,7 +1,7 @@
 //! Tests of voter changes with Kafka's nodes and tools. Each implementation adds the other as a
 //! voter, and Kafka's tools upgrade and reassign a Quorate quorum.
 
-use crate::common::log_files::directory_id;
+use crate::common::directory_id;
 use crate::common::{
     CommandResult, FailureDetection, TOPIC, TestResult, WAIT_TIMEOUT, fixed_voters, run, wait_for,
 };
@@ -15,7 +15,6 @@ use quorate_testbed::Voters;
 use quorate_wire::add_raft_voter::AddRaftVoterRequest;
 use quorate_wire::{ApiResponse, LeaderEndpoint};
 use std::fs;
-use std::path::Path;
 
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";

@@ -150,13 +150,13 @@ fn read_scattered_values(cx: &mut Context, reader: &ConsumerFetch) -> Option<Com
     cx.replica.read_ranges(&ranges, reader.bytes_max)
 }
 
-/// Notes in the response if the next read goes to the snapshot, which lacks overwritten values.
-fn report_compacted_read(cx: &Context, reader: &mut ConsumerFetch) {
-    let compacted_end = cx.replica.first_offset_from_segments();
-    if reader.next_read_offset < compacted_end {
-        reader
-            .partition_mut()
-            .report_compacted_read(Some(compacted_end));
+/// Marks the response as compacted if the next read comes from the snapshot, because the client may
+/// then miss values that were overwritten.
+fn report_if_reading_snapshot(cx: &Context, reader: &mut ConsumerFetch) {
+    let segments_start = cx.replica.first_offset_from_segments();
+    if reader.next_read_offset < segments_start {
+        let partition = reader.partition_mut();
+        partition.report_compacted_read(Some(segments_start));
     }
 }
 
@@ -216,7 +216,7 @@ impl ConsumerFetches {
         if awaits_key_index(cx, reader) {
             return Some(CommittedRead::NotAvailable);
         }
-        report_compacted_read(cx, reader);
+        report_if_reading_snapshot(cx, reader);
         if self.has_free_filter_slot() {
             let scattered = read_scattered_values(cx, reader);
             return Some(scattered.unwrap_or_else(|| self.read_next_batches(cx, reader)));

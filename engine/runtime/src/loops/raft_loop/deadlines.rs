@@ -39,7 +39,7 @@ impl RaftLoop {
                 .turn(wait, &mut self.completions)
                 .map_err(LoopError::Ring)?;
             now = self.clock.read();
-            self.telemetry.on_returned(worked, now.instant);
+            self.telemetry.on_idle_ended(worked, now.instant);
             self.should_run_replica = !has_only_write_completions(&self.completions)
                 || self.ring.counters().wakes != wakes;
             self.handle_io_completions(now);
