@@ -51,11 +51,9 @@ const PAGES: [&str; 12] = [
     "storage",
 ];
 
-const TOPICS: [&str; 15] = [
+const TOPICS: [&str; 13] = [
     "all",
     "performance",
-    "scale",
-    "peers",
     "storage",
     "failover",
     "defects",
@@ -71,7 +69,7 @@ const TOPICS: [&str; 15] = [
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// The report. `all` writes all pages. `scale` and `peers` are parts of the performance report
+    /// The report. `all` writes all pages
     #[arg(value_parser = TOPICS, default_value = "performance")]
     topic: String,
     /// Directory for the report. Default: perf-reports, with --quick target/perf-reports
@@ -167,13 +165,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 fn write(report: Report<'_>) -> Outcome<()> {
     fs::create_dir_all(report.out_dir().join("data"))?;
     fs::create_dir_all(report.out_dir().join("plots"))?;
-    let path = report.out_dir().join(format!("{}.md", report.page_name()));
-    let has_parts = matches!(report.page_name(), "performance" | "kubernetes");
+    let path = report.out_dir().join(format!("{}.md", report.topic));
+    let has_parts = matches!(report.topic, "performance" | "kubernetes");
     let is_current = || {
         fs::read_to_string(&path).is_ok_and(|page| page.contains(&origin::current_build_phrase()))
     };
     let keeps_page = if report.arguments.redraw {
-        match report.page_name() {
+        match report.topic {
             "defects" => !defects::has_data(&report),
             "readers" => !readers::has_data(&report),
             "fleet" => !fleet::has_data(&report),
@@ -190,7 +188,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         report.move_attachments_to_subdirectories()?;
     }
     let mut missed = Vec::new();
-    let text = match report.page_name() {
+    let text = match report.topic {
         "performance" => performance::write(&report, &mut missed)?,
         "storage" => storage::write(&report)?,
         "snapshots" => snapshots::write(&report)?,
@@ -205,10 +203,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         _ => failover::write(&report)?,
     };
     fs::write(&path, text)?;
-    if matches!(
-        report.page_name(),
-        "failover" | "defects" | "readers" | "fleet"
-    ) {
+    if matches!(report.topic, "failover" | "defects" | "readers" | "fleet") {
         performance::update_front_page(&report)?;
     }
     println!("{}", path.display());
@@ -227,13 +222,6 @@ struct Report<'a> {
 impl Report<'_> {
     fn with_topic(&self, topic: &'static str) -> Self {
         Self { topic, ..*self }
-    }
-
-    fn page_name(&self) -> &str {
-        match self.topic {
-            "scale" | "peers" => "performance",
-            topic => topic,
-        }
     }
 
     /// Returns whether a resumed report already has `part`.
@@ -256,7 +244,7 @@ impl Report<'_> {
     /// Returns the relative path of one of the page's attachments, for use in links.
     fn file_link(&self, what: &str, extension: &str) -> String {
         let subdirectory = if extension == "svg" { "plots" } else { "data" };
-        format!("{subdirectory}/{}-{what}.{extension}", self.page_name())
+        format!("{subdirectory}/{}-{what}.{extension}", self.topic)
     }
 
     /// Moves the attachments that lie next to the page, where the `kubernetes` command writes them.
@@ -264,7 +252,7 @@ impl Report<'_> {
     fn move_attachments_to_subdirectories(&self) -> Outcome<()> {
         for file in fs::read_dir(self.out_dir())?.flatten() {
             let name = file.file_name().to_string_lossy().into_owned();
-            if let Some(rest) = name.strip_prefix(&format!("{}-", self.page_name()))
+            if let Some(rest) = name.strip_prefix(&format!("{}-", self.topic))
                 && let Some((what, extension @ ("csv" | "hlog" | "svg"))) = rest.rsplit_once('.')
                 && !self.file_path(what, extension).exists()
             {

@@ -49,7 +49,7 @@ pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
 pub use log::history_file::{
-    read_epoch_checksums, read_first_batch_header, read_history, reset_history_id, write_history,
+    read_epoch_checksums, read_first_batch_header, read_history, write_history,
 };
 pub use log::job::{Job, JobDone};
 pub use log::key_index_file::{

@@ -170,11 +170,10 @@ fn latency_ratios(row: Option<&settings::Row>) -> String {
 /// Measures the chosen parts, by default all of them, and returns the page.
 pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<String> {
     let arguments = report.arguments;
-    let chosen = match arguments.topic.as_str() {
-        _ if arguments.redraw || !arguments.part.is_empty() => &arguments.part[..],
-        "scale" => &[Part::Scale],
-        "peers" => &[Part::Compare],
-        _ => Part::value_variants(),
+    let chosen = if arguments.redraw || !arguments.part.is_empty() {
+        &arguments.part[..]
+    } else {
+        Part::value_variants()
     };
     let mut origins = table::read_rows(&report.file_path("parts", "csv"))?;
     for part in chosen {

@@ -243,7 +243,6 @@ pub struct FetchResponse {
 /// A voter's clock and compaction progress, which the leader needs before it deletes records by
 /// age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CleanupReport {
     /// The sender's wall-clock time, in ms since the Unix epoch.
     pub wall_ms: i64,
@@ -272,7 +271,6 @@ impl CleanupReport {
 
 /// The leader's retention and compaction progress, which determines what its followers may delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CleanupProgress {
     /// The leader keeps no record before this offset.
     pub earliest: Offset,

@@ -37,7 +37,6 @@ pub trait Process: Send + 'static {
 
 /// The handles through which a process stops a node or reloads its security files.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct Controls {
     /// The shutdown flags. Wake the loop with `waker` after setting one.
     pub stop_request: StopRequest,

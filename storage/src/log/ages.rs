@@ -75,7 +75,6 @@ impl OffsetTimeline {
 /// Tracks how long ago offsets were committed and compacted, measured in node uptime instead of
 /// wall-clock time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecordAges {
     /// The node's cumulative uptime across restarts.
     pub total_uptime_ms: u64,

@@ -23,7 +23,6 @@ pub use stored::StateAt;
 
 /// The state computed by replaying a log's batches up to some offset. It cannot be rolled back.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct DerivedState {
     /// The idempotent producers.
     pub producers: Producers,

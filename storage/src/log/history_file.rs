@@ -19,7 +19,6 @@
 //! before the node accepts records. Earlier records may name this node as the only voter. They
 //! refer to its lost disk, so the node does not make itself the leader because of them.
 
-use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::{overwrite_file, write_file_atomically};
 use crate::disk::{Disk, DiskFile, none_if_not_found};
 use crate::error::{Context, Operation, StateFileError, StorageError};
@@ -221,14 +220,7 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
 ///
 /// The first leader picks the new ID, and only logs with the same `origin` can adopt it.
 /// `last_epoch` is the epoch of the log's last record.
-///
-/// # Errors
-/// Returns any I/O error.
-pub fn reset_history_id(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
-    reset_history_id_on_disk(&FileDisk, dir, origin, last_epoch, RestoreGapState::Settled)
-}
-
-pub(crate) fn reset_history_id_on_disk<D: Disk>(
+pub(crate) fn reset_history_id<D: Disk>(
     disk: &D,
     dir: &Path,
     origin: u64,
@@ -256,6 +248,7 @@ pub(crate) fn reset_history_id_on_disk<D: Disk>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disk::file_disk::FileDisk;
 
     #[test]
     fn history_file_round_trips_and_a_corrupt_file_is_an_error() {
@@ -287,7 +280,14 @@ mod tests {
         let read = || read_history(&FileDisk, dir.path()).unwrap();
         assert_eq!(read(), StoredHistory::default());
         for restore_origin_id in [9, 4] {
-            reset_history_id(dir.path(), restore_origin_id, Epoch(3)).unwrap();
+            reset_history_id(
+                &FileDisk,
+                dir.path(),
+                restore_origin_id,
+                Epoch(3),
+                RestoreGapState::Settled,
+            )
+            .unwrap();
             assert_eq!(
                 read().history_id,
                 HistoryId {

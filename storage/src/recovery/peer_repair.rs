@@ -62,7 +62,6 @@ pub trait PeerRepairSource {
 
 /// The outcome of a repair attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PeerRepairOutcome {
     /// The reported damage was repaired. The log may still be damaged elsewhere.
     Done,

@@ -9,7 +9,7 @@
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, StorageError};
-use crate::log::history_file::reset_history_id_on_disk;
+use crate::log::history_file::reset_history_id;
 use crate::log::log_start::LogStart;
 use crate::log::state_file::{
     LOG_IDENTITY_FILE_NAME, create_log_format_file, write_quorum_state,
@@ -120,7 +120,7 @@ pub(super) fn write_new_log_state_files<D: Disk>(
         is_snapshot_replacing_log: true,
     };
     start.write(disk, dir)?;
-    reset_history_id_on_disk(
+    reset_history_id(
         disk,
         dir,
         beginning.origin_id,

@@ -31,7 +31,6 @@ const READ_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The log of a stopped node.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct SurvivingLog {
     /// A summary of the log, for comparison with other nodes. If `previous_recovery_log_start` is
     /// set, it describes the original log that the earlier `quorate recover` preserved.

@@ -12,7 +12,6 @@ const LOST_MAJORITY_PHRASE: &str = " reaches only ";
 
 /// The voters that a node cannot reach, if the remaining ones are no majority.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LostMajority {
     /// The node that has made this observation.
     pub reporting_node: NodeId,

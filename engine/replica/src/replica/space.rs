@@ -35,7 +35,6 @@ const SNAPSHOT_BACKOFF_MAX_MS: u64 = 8_000;
 
 /// Statistics about failed attempts to create a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SnapshotFailures {
     /// The number of failed snapshots since startup.
     pub count: u64,

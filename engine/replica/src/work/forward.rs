@@ -11,7 +11,6 @@ const DESCRIBE_TIMEOUT_MS: u64 = 1_400;
 
 /// A request to be forwarded to the leader.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Forward {
     /// The id that the driver must pass back with the response.
     pub id: u64,

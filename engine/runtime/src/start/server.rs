@@ -52,7 +52,6 @@ use std::sync::mpsc::sync_channel;
 
 /// The mode in which a node is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Purpose {
     /// The node requires a data directory that is already formatted.
     Production,
