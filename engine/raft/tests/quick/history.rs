@@ -192,7 +192,7 @@ fn request_from_an_unrelated_log_history_changes_no_state() {
 fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
     let founding = SenderMetadata {
         is_bootstrapping: true,
-        ..stamp(0)
+        ..metadata_with_history(0)
     };
     for (stamp, end) in [
         (metadata_with_history(6), 3),
@@ -213,7 +213,7 @@ fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
 fn unsupported_stamp(id: u64) -> Option<SenderMetadata> {
     Some(SenderMetadata {
         is_unsupported_release: true,
-        ..stamp(id)
+        ..metadata_with_history(id)
     })
 }
 
@@ -271,7 +271,7 @@ fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
     let mut follower = voter(election(1, Some(2)), 3, 0, 0);
     let choosing = SenderMetadata {
         is_bootstrapping: true,
-        ..stamp(0)
+        ..metadata_with_history(0)
     };
     // A leader that sends no stamp is a Kafka node, and will never send a history id.
     for (stamp, is_pending) in [
@@ -370,11 +370,11 @@ fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version(
     let wanted = |leader: &Replica| leader.raft.sender_metadata().requested_log_version;
     let stored = Some(SenderMetadata {
         stored_log_version: 1,
-        ..stamp(5)
+        ..metadata_with_history(5)
     });
     let reads_only_version_0 = Some(SenderMetadata {
         readable_log_version: 0,
-        ..stamp(5)
+        ..metadata_with_history(5)
     });
     fetch(&mut leader, 2, Some(metadata_with_history(5)));
     fetch(&mut leader, 3, reads_only_version_0);
@@ -476,7 +476,7 @@ fn voter_reports_a_log_version_only_after_persisting_it() {
     let mut follower = voter(election(1, Some(2)), 3, 5, 0);
     let wanting = SenderMetadata {
         requested_log_version: 1,
-        ..stamp(5)
+        ..metadata_with_history(5)
     };
     respond(
         &mut follower,
@@ -682,7 +682,7 @@ fn restored_sole_voter_does_not_lead_if_a_quorum_from_the_same_backup_contacts_i
             restore_origin_id: 9,
             id: 5,
         },
-        ..stamp(5)
+        ..metadata_with_history(5)
     };
     let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
     send(&mut alone, Some(peer), &vote);
