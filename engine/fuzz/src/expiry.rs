@@ -76,6 +76,11 @@ fn switch_expiry_on(node: &mut Node) {
         ..Default::default()
     };
     node.send_client_request(&request.into(), 0);
+    // The leader repeats the change once it has stored the new log version.
+    for _ in 0..20 {
+        node.run_until_idle();
+        node.advance_time(50);
+    }
     node.run_until_idle();
 }
 
