@@ -164,6 +164,12 @@ impl SimDisk {
         (state.write_count, state.flush_count, state.read_count)
     }
 
+    /// Returns the number of bytes that all reads have returned so far.
+    #[must_use]
+    pub fn bytes_read(&self) -> u64 {
+        self.state().bytes_read
+    }
+
     /// Sets the disk's capacity, or removes the limit. On a full disk, existing data stays but
     /// files cannot be created or extended.
     pub fn limit_room(&self, bytes: Option<u64>) {
@@ -484,6 +490,7 @@ impl DiskFile for SimFile {
             return Err(unreadable_block_error());
         }
         content.read(start, &mut buf[..count]);
+        state.bytes_read += count as u64;
         Ok(count)
     }
 

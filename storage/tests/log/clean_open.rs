@@ -8,13 +8,8 @@ use common::{Driver, all_files, batch, bytes_of, config, dir, log_path, open, st
 use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{
-    Disk, DiskFile, LogEvent, OpenMode, ReadError, ReadFault, StampedBatch, open_log,
-};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::{fmt, io};
+use quorate_storage::{LogEvent, ReadError, ReadFault, StampedBatch, open_log};
+use std::path::PathBuf;
 
 const SEGMENT: u64 = 64 * 1024;
 
@@ -32,99 +27,11 @@ fn index_path(base: i64) -> PathBuf {
     dir().join(format!("{base:020}.index"))
 }
 
-/// A disk that counts the bytes that are read from it.
-#[derive(Clone)]
-struct Counting {
-    disk: SimDisk,
-    read: Arc<AtomicU64>,
-}
-
-struct CountingFile {
-    file: <SimDisk as Disk>::File,
-    read: Arc<AtomicU64>,
-}
-
-impl fmt::Debug for CountingFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.file.fmt(f)
-    }
-}
-
-impl Disk for Counting {
-    type File = CountingFile;
-
-    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        self.disk.create_dir_all(dir)
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.disk.list(dir)
-    }
-
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<CountingFile> {
-        let file = self.disk.open(path, mode)?;
-        let read = Arc::clone(&self.read);
-        Ok(CountingFile { file, read })
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.rename(from, to)
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove(path)
-    }
-
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.disk.sync_dir(dir)
-    }
-
-    fn unique_id(&self) -> io::Result<[u8; 16]> {
-        self.disk.unique_id()
-    }
-}
-
-impl DiskFile for CountingFile {
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
-    }
-
-    fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize> {
-        let count = self.file.read_at(buf, pos)?;
-        self.read.fetch_add(count as u64, Ordering::Relaxed);
-        Ok(count)
-    }
-
-    fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
-        self.file.write_at(buf, pos)
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
-    }
-
-    fn reserve_room(&self, bytes: u64) -> io::Result<()> {
-        self.file.reserve_room(bytes)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-
-    fn sync_all(&self) -> io::Result<()> {
-        self.file.sync_all()
-    }
-}
-
 /// Opens the log and returns the number of bytes that recovery read.
 fn read_by_open(disk: SimDisk) -> u64 {
-    let read = Arc::new(AtomicU64::new(0));
-    let disk = Counting {
-        disk,
-        read: Arc::clone(&read),
-    };
+    let before = disk.bytes_read();
     open(&disk, config(SEGMENT)).unwrap();
-    read.load(Ordering::Relaxed)
+    disk.bytes_read() - before
 }
 
 #[test]

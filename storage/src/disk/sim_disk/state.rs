@@ -20,6 +20,7 @@ pub(super) struct SimDiskState {
     pub(super) flush_count: u64,
     pub(super) write_count: u64,
     pub(super) read_count: u64,
+    pub(super) bytes_read: u64,
     pub(super) crash_after_operation: Option<u64>,
     pub(super) faults: PendingFaults,
 }
