@@ -1,5 +1,5 @@
 //! Tests of copying and removing the `member` directory. The `judges` tests cover directories that
-//! etcdutl creates, and the `operations` tests those of older releases.
+//! etcdutl creates, and the `operations` tests those of earlier releases.
 
 use crate::common::members::Members;
 use crate::common::{assert_has, output};

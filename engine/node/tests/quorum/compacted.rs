@@ -99,7 +99,7 @@ fn log_disk_bytes(voters: &Voters, id: i32) -> u64 {
         .sum()
 }
 
-/// Fixed voters may include older releases, which cannot read a compacted log.
+/// A log with static voters has version 0, which cannot begin with a snapshot.
 #[test]
 fn static_voters_refuse_compaction_until_they_are_upgraded() -> TestResult {
     let voters = fixed_voters(3).start()?;

@@ -5,7 +5,7 @@
 //!
 //! Queuing work wakes the writer thread, and that thread only sleeps again when its queue is
 //! empty. The barrier therefore polls the scheduler states in `/proc` until the writers sleep. This
-//! needs no help from the node, so it also works with older releases and with secured listeners.
+//! needs no help from the node, so it also works with the last release and with secured listeners.
 //!
 //! The barrier only covers work that is already queued. A test must still wait for a line that the
 //! node logs later, for example from a timer or after it has responded.
