@@ -136,6 +136,7 @@ mod tests {
             clients: 1000,
             controllers: 8192,
         };
-        assert_eq!(ConnectionShares::within(1_000_000, 1000), plenty);
+        let shares = ConnectionShares::configured(1_000_000, (1000, true), None);
+        assert_eq!(shares, plenty);
     }
 }

@@ -332,14 +332,15 @@ pub fn log_identity_in_mark(block: &[u8]) -> Option<LogIdentity> {
     is_recovery_mark(block).then(|| LogIdentity(read_byte_array(block, 16)))
 }
 
-impl RunningChecksums {
+impl Default for RunningChecksums {
     /// Creates an empty set of checksums, allocating all memory up front.
-    pub fn new() -> Self {
-        Self {
-            block_checksums: Vec::with_capacity(PER_BLOCK_CHECKSUMS_MAX),
-        }
+    fn default() -> Self {
+        let block_checksums = Vec::with_capacity(PER_BLOCK_CHECKSUMS_MAX);
+        Self { block_checksums }
     }
+}
 
+impl RunningChecksums {
     /// Resets the checksums for the next write group.
     pub fn clear(&mut self) {
         self.block_checksums.clear();
@@ -597,6 +598,12 @@ mod tests {
 
     const ID: LogIdentity = LogIdentity([9; 16]);
 
+    fn sums_of(data: &[u8], prefix: usize) -> GroupSums {
+        let mut block = [0; MARK_BYTES];
+        encode_checksums(data, prefix, &mut block);
+        GroupSums::decode(&block, false).expect("just encoded")
+    }
+
     #[test]
     fn content_length_excludes_trailing_zeros() {
         for bytes in [0, 1, 63, 64, 65, 500] {
@@ -626,7 +633,7 @@ mod tests {
             end_position: 8192 + (blocks * BLOCK_BYTES) as u64,
             end_offset: Offset(140),
             end_epoch: Epoch(3),
-            sums: GroupSums::of(&data(blocks), 0),
+            sums: sums_of(&data(blocks), 0),
         }
     }
 
@@ -646,7 +653,7 @@ mod tests {
             ID,
             &data(257),
             0,
-            &mut RunningChecksums::new(),
+            &mut RunningChecksums::default(),
             &mut block,
         );
         assert!(block == with_sums);
@@ -675,7 +682,7 @@ mod tests {
     #[test]
     fn missing_sector_counts_as_a_torn_write_and_a_flipped_bit_as_corruption() {
         let submitted = data(2);
-        let sums = GroupSums::of(&submitted, 0);
+        let sums = sums_of(&submitted, 0);
         for sector in 0..8 {
             let mut torn = submitted[..BLOCK_BYTES].to_vec();
             torn[sector * SECTOR_BYTES..][..SECTOR_BYTES].fill(0);
@@ -713,18 +720,14 @@ mod tests {
                 .iter_mut()
                 .step_by(3000)
                 .for_each(|byte| *byte = 0);
-            let mut sums = RunningChecksums::new();
+            let mut sums = RunningChecksums::default();
             for filled in (prefix..submitted.len()).step_by(1777) {
                 sums.add_filled_blocks(&submitted[..filled], prefix);
             }
             let mut block = vec![0; MARK_BYTES];
             mark(1).encode_with_data_checksums(ID, &submitted, prefix, &mut sums, &mut block);
             let found = GroupSums::decode(&block, false);
-            assert_eq!(
-                found,
-                Some(GroupSums::of(&submitted, prefix)),
-                "{blocks} blocks"
-            );
+            assert_eq!(found, Some(sums_of(&submitted, prefix)), "{blocks} blocks");
             sums.clear();
             sums.add_filled_blocks(&submitted, prefix);
             assert!(sums.block_checksums.len() <= PER_BLOCK_CHECKSUMS_MAX);
@@ -735,7 +738,7 @@ mod tests {
     fn zeros_in_written_data_are_not_mistaken_for_a_torn_write() {
         let mut submitted = data(1);
         submitted[1024..2048].fill(0);
-        let sums = GroupSums::of(&submitted, 0);
+        let sums = sums_of(&submitted, 0);
         submitted[0] ^= 1;
         assert!(matches!(
             sums.check_chunk_integrity(0, &submitted, 0),
@@ -747,7 +750,7 @@ mod tests {
     fn torn_write_is_detected_in_the_sector_shared_with_durable_data() {
         let submitted = data(1);
         let prefix = 700;
-        let sums = GroupSums::of(&submitted, prefix);
+        let sums = sums_of(&submitted, prefix);
         let mut torn = submitted.clone();
         torn[prefix..1024].fill(0);
         assert_eq!(

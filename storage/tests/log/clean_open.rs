@@ -8,7 +8,7 @@ use common::{Driver, all_files, batch, bytes_of, config, dir, log_path, open, st
 use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{LogEvent, ReadError, ReadFault, StampedBatch, open_log};
+use quorate_storage::{Disk, LogEvent, ReadError, ReadFault, StampedBatch, open_log};
 use std::path::PathBuf;
 
 const SEGMENT: u64 = 64 * 1024;

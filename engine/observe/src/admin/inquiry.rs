@@ -324,15 +324,18 @@ mod tests {
         // This call must not block, or the test would hang.
         let long = Duration::from_secs(100_000);
         assert_eq!(inquirer.ask(ms(7_000), long).err(), since);
-        respondent.answer(status(Role::Leader, Some(1)));
+        respondent
+            .send_status_with_details(status(Role::Leader, Some(1)), StatusDetails::default());
         assert!(!respondent.is_asked(), "one answer for both");
         assert_eq!(
             inquirer.ask(ms(8_000), SHORT).err(),
             Some(Silence::Since(ms(8_000)))
         );
         assert!(inquirer.last().is_some());
-        respondent.answer(status(Role::Leader, Some(1)));
-        respondent.answer(status(Role::Leader, Some(1)));
+        respondent
+            .send_status_with_details(status(Role::Leader, Some(1)), StatusDetails::default());
+        respondent
+            .send_status_with_details(status(Role::Leader, Some(1)), StatusDetails::default());
         let since = Some(Silence::Since(ms(8_001)));
         assert_eq!(inquirer.ask(ms(8_001), SHORT).err(), since, "asked anew");
         assert!(respondent.is_asked());

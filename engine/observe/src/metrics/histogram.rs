@@ -175,13 +175,13 @@ mod tests {
     #[test]
     fn counts_are_exact_at_powers_of_two_and_their_midpoints() {
         let histogram = Histogram::default();
-        (0..4096).for_each(|value| histogram.record(value));
+        (1..=4096).for_each(|value| histogram.record(value));
         let counts = histogram.read();
         for bound in [1, 2, 3, 8, 12, 1024, 1536, 2048, 3072, 4096] {
-            assert_eq!(counts.below(bound), bound);
+            assert_eq!(counts.at_most(bound), bound);
         }
-        assert_eq!(counts.below(1 << 39), 4096);
-        assert_eq!((counts.count(), counts.sum()), (4096, 4095 * 2048));
+        assert_eq!(counts.at_most(1 << 39), 4096);
+        assert_eq!((counts.count(), counts.sum()), (4096, 4097 * 2048));
     }
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
             let histogram = Histogram::default();
             (bound - 1..=bound + 1).for_each(|value| histogram.record(value));
             let counts = histogram.read();
-            assert_eq!((counts.below(bound), counts.at_most(bound)), (1, 2));
+            assert_eq!(counts.at_most(bound), 2);
             assert_eq!(counts.quantile(500), Some(bound));
         }
     }

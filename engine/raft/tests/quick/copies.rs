@@ -187,8 +187,8 @@ fn probe_names_the_listed_address_of_its_receiver_only_while_there_is_a_leader()
         endpoint: endpoint(1),
     };
     let names_address = |caller: &Replica| {
-        let stamp = Some(caller.raft.sender_metadata_for(&to, &probe, Some(key(1))));
-        stamp.expect("a stamp").listed_address_checksum != 0
+        let stamp = caller.raft.sender_metadata_for(&to, &probe, Some(key(1)));
+        stamp.listed_address_checksum != 0
     };
     caller.elapse(100);
     assert!(names_address(&caller));

@@ -99,7 +99,7 @@ impl WriteBufferPool {
                 AlignedBuf::zeroed(MARK_BYTES),
                 AlignedBuf::zeroed(MARK_BYTES),
             ],
-            running_checksums: RunningChecksums::new(),
+            running_checksums: RunningChecksums::default(),
         }
     }
 

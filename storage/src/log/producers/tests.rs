@@ -229,7 +229,7 @@ fn control_batches_and_non_idempotent_producers_are_not_tracked() {
     };
     log.states.producers.observe_batch(at_ms(0), &plain);
     log.states.producers.observe_batch(at_ms(0), &marker);
-    assert!(log.states.is_empty());
+    assert_eq!(log.states.producers.count(), 0);
     let cut_off = DerivedState::new(LIMITS, Offset(9));
     assert!(
         !cut_off.is_same(&log.states),
