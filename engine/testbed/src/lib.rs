@@ -44,3 +44,12 @@ pub use program::own_quorate;
 pub use timeouts::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
 pub use voters::{ServerSetup, TOPIC, Voters};
 pub use wait::{WAIT_TIMEOUT, poll_until, wait_for};
+
+/// Unwraps a result of the harness. `unwrap` would escape the line breaks in the log tails.
+#[track_caller]
+pub fn or_panic<T>(result: Result<T, impl std::fmt::Display>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error}"),
+    }
+}

@@ -61,6 +61,15 @@ pub struct Way {
 }
 
 impl Way {
+    /// Returns the faults of a link that lets nothing through.
+    #[must_use]
+    pub fn severed() -> Self {
+        Self {
+            is_cut: true,
+            ..Self::default()
+        }
+    }
+
     /// Returns how many bytes to read at once, up to `most`. A bandwidth-limited link uses small
     /// reads so that data arrives steadily.
     fn read_chunk_bytes(&self, most: usize) -> usize {
@@ -226,10 +235,7 @@ impl Network {
 
     /// Partitions `voter` from `others` in both directions.
     pub fn cut_off(&self, voter: NodeId, others: impl IntoIterator<Item = NodeId>) {
-        let cut = Way {
-            is_cut: true,
-            ..Way::default()
-        };
+        let cut = Way::severed();
         for other in others {
             self.set_way(voter, other, cut);
             self.set_way(other, voter, cut);

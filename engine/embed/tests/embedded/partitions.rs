@@ -12,13 +12,6 @@ fn within(ms: u64) -> Proposal<'static> {
     }
 }
 
-fn severed_link() -> Way {
-    Way {
-        is_cut: true,
-        ..Way::default()
-    }
-}
-
 /// Waits until all nodes can reach the leader. Returns the leader's index, then the followers'.
 fn roles(nodes: &[Node<Counter>]) -> [usize; 3] {
     nodes.iter().for_each(|node| assert_eq!(count(node), 0));
@@ -32,7 +25,7 @@ fn a_proposal_applies_once_if_the_leader_is_lost_after_its_commit() {
     let quorum = quorum.detection(FailureDetection::Default);
     let nodes = quorum.start_all();
     let [old, proposer, other] = roles(&nodes);
-    network.set_way(old as i32, proposer as i32, severed_link());
+    network.set_way(old as i32, proposer as i32, Way::severed());
     let open = nodes[proposer].propose(with_long_timeout("+1"));
     wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(old as i32, 0..3);
@@ -84,7 +77,7 @@ fn proposal_covered_by_a_loaded_snapshot_has_an_unknown_outcome() {
     let (quorum, network) = Quorum::relayed(3);
     let nodes = quorum.start_all();
     let [first, proposer, other] = roles(&nodes);
-    network.set_way(first as i32, proposer as i32, severed_link());
+    network.set_way(first as i32, proposer as i32, Way::severed());
     let open = nodes[proposer].propose(with_long_timeout("+1"));
     wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(proposer as i32, 0..3);

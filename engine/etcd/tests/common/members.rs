@@ -13,10 +13,10 @@ use quorate_etcd::state::ids::node_id;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
 use quorate_testbed::{
-    Cluster, FailureDetection, Network, Process, SKIP_BOOTSTRAP_WAIT, TOPIC, has_finished_bootstrap,
+    Cluster, FailureDetection, Network, Process, SKIP_BOOTSTRAP_WAIT, TOPIC,
+    has_finished_bootstrap, or_panic,
 };
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use std::fmt::Display;
 use std::fs;
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
@@ -41,15 +41,6 @@ pub struct Members {
 /// Formats an engine setting as a flag of `quorate-etcd`, with a leading space.
 pub fn engine_flag((key, value): (&str, &str)) -> String {
     format!(" --quorate {key}={value}")
-}
-
-/// Unwraps a result of the harness. `unwrap` would escape the line breaks in the log tails.
-#[track_caller]
-fn or_panic<T>(result: Result<T, impl Display>) -> T {
-    match result {
-        Ok(value) => value,
-        Err(error) => panic!("{error}"),
-    }
 }
 
 /// Returns the Raft node id that `quorate-etcd` derives from a member's name.

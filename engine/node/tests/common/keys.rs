@@ -49,10 +49,7 @@ pub fn relayed(mut voters: Voters) -> TestResult<(Voters, Network)> {
 
 /// Holds back everything that a voter of [`relayed`] sends to its clients.
 pub fn lose_responses(network: &Network, id: i32) {
-    let cut = Way {
-        is_cut: true,
-        ..Way::default()
-    };
+    let cut = Way::severed();
     network.set_way(id, -1, cut);
 }
 

@@ -3,11 +3,10 @@
 
 use super::{CommandResult, QUORATE, Running, TOPIC, TestResult, WAIT_TIMEOUT, cluster, run};
 use quorate_testbed::{
-    Cluster, SKIP_BOOTSTRAP_WAIT, has_finished_bootstrap, needs_file_system_override,
+    Cluster, SKIP_BOOTSTRAP_WAIT, has_finished_bootstrap, needs_file_system_override, or_panic,
 };
 use rustix::process::Signal;
 use serde_json::Value;
-use std::fmt::Display;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -224,14 +223,5 @@ impl Started {
             let has_all = |voter: &Value| voter["log_end_offset"] == described["high_watermark"];
             voters.all(has_all).then_some(())
         });
-    }
-}
-
-/// Unwraps a result. Unlike `expect`, it prints the log tails in an error as readable lines.
-#[track_caller]
-fn or_panic<T>(result: Result<T, impl Display>) -> T {
-    match result {
-        Ok(value) => value,
-        Err(error) => panic!("{error}"),
     }
 }

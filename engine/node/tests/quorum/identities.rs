@@ -1,10 +1,9 @@
 //! Copied configurations, copied data directories and differing voter lists: no acknowledged record
 //! is lost, and the log names both processes.
 
-use crate::common::directory_id;
 use crate::common::{
-    FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, format, run, s, voter_list, wait_for,
-    wait_within,
+    FailureDetection, TestResult, WAIT_TIMEOUT, directory_id, fixed_voters, format, run, s,
+    voter_list, wait_for, wait_within,
 };
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::fs;
@@ -17,9 +16,7 @@ fn replace_disk(voters: &Voters, id: i32) -> TestResult {
     Ok(())
 }
 
-/// Node 4 runs with a copy of a voter's configuration, including its `node.id`.
-#[test]
-fn second_process_with_a_voters_config_does_not_count_toward_commits() -> TestResult {
+fn three_voters_and_an_unstarted_node() -> TestResult<Voters> {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .observers(1)
@@ -28,6 +25,13 @@ fn second_process_with_a_voters_config_does_not_count_toward_commits() -> TestRe
         voters.start(id)?;
     }
     voters.wait_for_bootstrap()?;
+    Ok(voters)
+}
+
+/// Node 4 runs with a copy of a voter's configuration, including its `node.id`.
+#[test]
+fn second_process_with_a_voters_config_does_not_count_toward_commits() -> TestResult {
+    let mut voters = three_voters_and_an_unstarted_node()?;
     voters.append("first\n")?;
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
@@ -74,14 +78,7 @@ fn second_process_with_a_voters_config_does_not_count_toward_commits() -> TestRe
 
 #[test]
 fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> TestResult {
-    let mut voters = fixed_voters(3)
-        .failure_detection(FailureDetection::Fixed)
-        .observers(1)
-        .format()?;
-    for id in 1..=3 {
-        voters.start(id)?;
-    }
-    voters.wait_for_bootstrap()?;
+    let mut voters = three_voters_and_an_unstarted_node()?;
     let leader = voters.leader()?.leader_id;
     let voter = leader % 3 + 1;
     voters.wait_until_caught_up(voter)?;

@@ -37,7 +37,7 @@ fn write_new_color(nodes: &Started) {
     }
 }
 
-fn wipe(nodes: &mut Started, ids: &[u16]) {
+pub(super) fn wipe(nodes: &mut Started, ids: &[u16]) {
     for &id in ids {
         nodes.kill(id);
         fs::remove_dir_all(nodes.dir(id)).expect("a directory to lose");

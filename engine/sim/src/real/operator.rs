@@ -99,12 +99,12 @@ impl FaultInjector {
                 self.voters.network().break_connections(anybody);
                 return Ok(format!("all connections of voter {anybody} break"));
             }
-            Fault::CutLink => self.degrade_links(vec![(anybody, other)], severed_link(), length),
+            Fault::CutLink => self.degrade_links(vec![(anybody, other)], Way::severed(), length),
             Fault::CutOff => {
-                self.degrade_links(random_links(rng, anybody, &ids), severed_link(), length)
+                self.degrade_links(random_links(rng, anybody, &ids), Way::severed(), length)
             }
             Fault::CutOffLeader => {
-                self.degrade_links(random_links(rng, leader, &ids), severed_link(), length)
+                self.degrade_links(random_links(rng, leader, &ids), Way::severed(), length)
             }
             Fault::SlowLinks => {
                 let slow = Way {
@@ -308,13 +308,6 @@ impl FaultInjector {
         }
         self.has_copied_logs = true;
         self.start_all()
-    }
-}
-
-fn severed_link() -> Way {
-    Way {
-        is_cut: true,
-        ..Way::default()
     }
 }
 

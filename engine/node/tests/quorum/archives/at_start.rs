@@ -4,9 +4,9 @@
 use super::Archive;
 use super::users::{WITH_ACLS, WITHOUT_LOGINS, add_user, voter_with_users};
 use crate::common::{Started, TestResult};
+use crate::quorum::restoring_at_start::wipe;
 use quorate_format::wall_clock::unix_secs;
 use rustix::process::Signal;
-use std::fs;
 use std::net::TcpListener;
 
 const ALL: [u16; 3] = [1, 2, 3];
@@ -19,14 +19,6 @@ fn flags_for_now(archive: &Archive, nodes: &Started) -> [String; 2] {
     });
     let place = format!("--from-archive={}", archive.dir);
     [place, format!("--time=@{later}")]
-}
-
-fn wipe(nodes: &mut Started, ids: &[u16]) -> TestResult {
-    for &id in ids {
-        nodes.kill(id);
-        fs::remove_dir_all(nodes.dir(id))?;
-    }
-    Ok(())
 }
 
 fn start(nodes: &mut Started, ids: &[u16], flags: &[&str]) {
@@ -49,14 +41,14 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
     let flags = flags.each_ref().map(String::as_str);
     nodes.put("color", "wrong");
     archive.update_from(&nodes, &[]);
-    wipe(&mut nodes, &ALL)?;
+    wipe(&mut nodes, &ALL);
     start(&mut nodes, &ALL, &flags);
     assert_eq!(nodes.get("color"), "old");
     assert!(!nodes.dir(1).join("quorate-restoring.dir").exists());
     put_everywhere(&nodes, "new");
 
     // A voter that lost its disk cannot reach the others at first.
-    wipe(&mut nodes, &[1])?;
+    wipe(&mut nodes, &[1]);
     [2, 3].into_iter().for_each(|id| nodes.pause(id));
     start(&mut nodes, &[1], &flags);
     nodes.wait_for_log(1, "have restored the same backup");
@@ -73,7 +65,7 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
     start(&mut nodes, &ALL, &broken);
     assert_eq!(nodes.get("color"), "new");
 
-    wipe(&mut nodes, &ALL)?;
+    wipe(&mut nodes, &ALL);
     let refusal = nodes.expect_refused_start(1, &flags).stderr;
     assert!(refusal.contains("already been replaced"), "{refusal}");
     let mut words = refusal.split(' ');
@@ -85,7 +77,7 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
     // That consent does not cover the next cluster.
     archive.update_from(&nodes, &[]);
     let newest = flags_for_now(&archive, &nodes);
-    wipe(&mut nodes, &ALL)?;
+    wipe(&mut nodes, &ALL);
     let refusal = nodes.expect_refused_start(1, &flags).stderr;
     assert!(refusal.contains("already been replaced"), "{refusal}");
     start(&mut nodes, &ALL, &newest.each_ref().map(String::as_str));
@@ -98,7 +90,7 @@ fn empty_voter_joins_its_quorum_while_the_archive_hangs() -> TestResult {
     let mut nodes = Started::new(3)?;
     ALL.into_iter().for_each(|id| nodes.start_new(id, &[]));
     put_everywhere(&nodes, "new");
-    wipe(&mut nodes, &[1])?;
+    wipe(&mut nodes, &[1]);
     [2, 3].into_iter().for_each(|id| nodes.pause(id));
 
     let bucket = TcpListener::bind("127.0.0.1:0")?;
