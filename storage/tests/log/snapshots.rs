@@ -310,13 +310,8 @@ fn expiring_an_old_segment_keeps_newer_records_in_the_snapshot() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     // These timestamps are above 1,000, and those of the later batches are below.
-    update(
-        &mut driver,
-        &mut State::new(),
-        1,
-        100,
-        &mut Rng::with_seed(3),
-    );
+    let rng = &mut Rng::with_seed(3);
+    update(&mut driver, &mut State::new(), 1, 100, rng);
     driver.fill(1, 10, 3000);
     let snapshot = make(&driver, None, compact(), 10);
     trim(&mut driver, &snapshot);
@@ -383,21 +378,11 @@ fn log_replaced_by_a_snapshot_continues_at_its_end_offset() {
 fn any_corrupt_snapshot_byte_is_detected_before_use() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
-    update(
-        &mut driver,
-        &mut State::new(),
-        1,
-        12,
-        &mut Rng::with_seed(9),
-    );
+    let rng = &mut Rng::with_seed(9);
+    update(&mut driver, &mut State::new(), 1, 12, rng);
     let snapshot = make(&driver, None, compact(), 10);
-    update(
-        &mut driver,
-        &mut State::new(),
-        1,
-        1,
-        &mut Rng::with_seed(10),
-    );
+    let rng = &mut Rng::with_seed(10);
+    update(&mut driver, &mut State::new(), 1, 1, rng);
     let path = snapshot.path(&dir());
     let end = snapshot.id.offset;
     let check = SnapshotRead::for_validation(&dir(), &snapshot, 0..snapshot.bytes);
@@ -433,13 +418,9 @@ fn any_corrupt_snapshot_byte_is_detected_before_use() {
 fn damaged_snapshot_is_refused() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
-    update(
-        &mut driver,
-        &mut State::new(),
-        1,
-        50,
-        &mut Rng::with_seed(9),
-    );
+    // The log needs several segments, so that the snapshot replaces at least one.
+    let rng = &mut Rng::with_seed(9);
+    update(&mut driver, &mut State::new(), 1, 100, rng);
     let snapshot = make(&driver, None, compact(), 10);
     let whole = SnapshotRead::part(&dir(), &snapshot, 0, usize::MAX);
     let whole = whole.run(&disk).unwrap();
