@@ -57,9 +57,9 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
         readable_version: stamp.readable_log_version.cast_signed(),
         stored_version: stamp.stored_log_version.cast_signed(),
         wanted_version: stamp.requested_log_version.cast_signed(),
-        // Release 0.8.0 uses these two features only if its peers announce them.
+        // Release 0.8.0 searches for retries only if its peers announce this feature.
         locates_retries: true,
-        promotes_emptied_voters: stamp.is_leader,
+        is_leader: stamp.is_leader,
         committed_voters_end: stamp
             .committed_voters_position
             .map_or(0, |record| record.offset.0 + 1),
@@ -124,7 +124,7 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
         has_readers: false,
         fetched_epoch_checksum: epoch_checksum_from_wire(wire.fetched_epoch_checksum),
         committed_epoch_checksum: epoch_checksum_from_wire(wire.committed_epoch_checksum),
-        is_leader: wire.promotes_emptied_voters,
+        is_leader: wire.is_leader,
         leader_address_checksum: wire.leader_address_checksum.cast_unsigned(),
         has_voters_in_log: wire.names_voters,
         bootstrap_voters_checksum: wire.founding_list.cast_unsigned(),

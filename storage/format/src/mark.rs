@@ -212,11 +212,12 @@ impl Mark {
     /// Encodes this recovery metadata into `block` without allocating, using the checksums of
     /// `data` instead of `self.sums`.
     ///
-    /// The checksums equal those of [`GroupSums::of`], and `sums` supplies the ones already
-    /// computed. `block` must hold zeros or a previously encoded `Mark`.
+    /// `data` starts at a block boundary, and its first `prefix` bytes belong to earlier groups.
+    /// `sums` supplies the checksums already computed. `block` must hold zeros or an encoded
+    /// `Mark`.
     ///
     /// # Panics
-    /// See [`Self::encode`] and [`GroupSums::of`].
+    /// Panics like [`Self::encode`], or if `data` exceeds the maximum group size.
     pub fn encode_with_data_checksums(
         &self,
         identity: LogIdentity,
@@ -347,7 +348,7 @@ impl RunningChecksums {
     }
 
     /// Checksums the blocks of `data` that have filled since the last call. `data` may only grow
-    /// between calls. See [`GroupSums::of`] for the arguments.
+    /// between calls. Its first `prefix` bytes belong to earlier groups.
     #[inline]
     pub fn add_filled_blocks(&mut self, data: &[u8], prefix: usize) {
         let full_blocks = (data.len() / BLOCK_BYTES).min(PER_BLOCK_CHECKSUMS_MAX);

@@ -109,8 +109,8 @@ message! {
         /// The epoch from which the sender fetches in the upper 32 bits, and the checksum of that
         /// epoch's first batch in the lower ones. It is 0 if the checksum is unknown.
         fetched_epoch_checksum: i64 [0 +] [tag 44] [ignorable];
-        /// Whether the sender, as leader, lets an emptied voter regain its vote.
-        promotes_emptied_voters: bool [0 +] [tag 45] [ignorable];
+        /// Whether the sender leads, and so can let an emptied voter regain its vote.
+        is_leader: bool [0 +] [tag 45] [ignorable];
         /// The checksum of the address at which the sender, as an observer, has reached its leader,
         /// or 0 if there is none.
         leader_address_checksum: i32 [0 +] [tag 46] [ignorable];
