@@ -21,6 +21,7 @@ mod storage;
 
 use crate::commands::local_quorum::failover::defect::Defect;
 use crate::measure::Outcome;
+use crate::measure::machine::today;
 use crate::measure::rounds::RoundResults;
 use origin::Provenance;
 use serde::Serialize;
@@ -119,10 +120,6 @@ pub(crate) struct Arguments {
     /// Date of the measurement, which the report shows
     #[arg(long, value_name = "YYYY-MM-DD", default_value_t = today())]
     date: String,
-}
-
-pub(crate) fn today() -> String {
-    jiff::Timestamp::now().strftime("%F").to_string()
 }
 
 /// Writes a report, and prints the path of its page.

@@ -106,6 +106,11 @@ fn memory_gib() -> Option<u64> {
     Some((kib as u64).div_ceil(1 << 20))
 }
 
+/// Returns the date in UTC, such as `2027-01-08`.
+pub(crate) fn today() -> String {
+    jiff::Timestamp::now().strftime("%F").to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

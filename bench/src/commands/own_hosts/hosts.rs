@@ -18,6 +18,7 @@ use super::flame;
 use crate::clients::writers::Writers;
 use crate::clients::{TOPIC, leader, load};
 use crate::measure::latency::HistogramLog;
+use crate::measure::machine::today;
 use crate::measure::names::{FLOOR, QUORATE};
 use crate::measure::output::format_us;
 use crate::measure::statistics::{Spread, format_number};
@@ -406,7 +407,7 @@ impl Session<'_> {
             "Measured on {} with {}. The voters had the defaults of quorate start, except for a \
              retention of {} MiB, which excludes conditional writes{changes}. The first host was \
              made the leader.",
-            crate::report::today(),
+            today(),
             hosts[0].info.version,
             fleet::RETENTION_BYTES >> 20
         ));
