@@ -44,8 +44,8 @@ pub struct RenewalRequest {
 /// The keys that one request renews.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RenewalBatch {
-    /// For how long the leader may delay the confirmation of its leadership, to share it with other
-    /// renewals. The keys are renewed at once, and only the response waits.
+    /// The time for which the leader may delay the confirmation of its leadership, to share it with
+    /// other renewals. The keys are renewed at once, and only the response waits.
     pub linger_ms: u16,
     /// The keys, each with the value that is to be kept alive.
     pub keys: Vec<RenewedKey>,
