@@ -63,6 +63,7 @@ pub use log::producers::{
     sequence_after,
 };
 pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadRequester, ReadState};
+pub use log::saved_ages::{AGE_RANGES_MAX, AgeTable, SavedAges};
 pub use log::scrub_position::ScrubPosition;
 pub use log::segment_index::SegmentIndex;
 pub use log::segment_repair::{FetchRecords, Repaired, SegmentRepair};

@@ -27,6 +27,7 @@ mod read_buffer;
 mod read_history;
 pub(crate) mod recovery_point;
 pub(crate) mod refusals;
+pub(crate) mod saved_ages;
 pub(crate) mod scan;
 pub(crate) mod scrub_position;
 pub(crate) mod seal;

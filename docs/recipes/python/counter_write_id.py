@@ -12,7 +12,8 @@ def increment(reader, writer):
         entry = reader.get(KEY)
         count = int(entry.value.split()[0]) + 1 if entry else 1
         value = f"{count} {uuid4()}"
-        if writer.put(KEY, value, unchanged(entry)) is not None:
+        headers = {**unchanged(entry), "quorate.writer.checks": ""}
+        if writer.put(KEY, value, headers) is not None:
             return count
         if any(change.value == value for change in reader.catch_up()):
             return count  # the first attempt has won, and only its retry was refused

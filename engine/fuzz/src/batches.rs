@@ -50,8 +50,8 @@ pub fn batches(data: &[u8]) {
         assert_eq!(
             headers.any(
                 |(name, value)| Condition::parse(name, value, drop).is_some()
-                    || quorate_format::is_misspelt_condition(name)
-                    || quorate_format::resembles_ttl_header(name)
+                    || quorate_format::is_misspelt_header(name)
+                    || name == quorate_format::TTL_HEADER.as_bytes()
             ),
             has_conditions
         );

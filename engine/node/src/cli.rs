@@ -111,9 +111,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Quorum(QuorumCommand::Reassign(args)) => voters::reassign(&args),
         Command::Quorum(QuorumCommand::AddVoter(args)) => voters::add(&args),
         Command::Quorum(QuorumCommand::RemoveVoter(args)) => voters::remove(&args),
-        Command::Quorum(QuorumCommand::Upgrade(bootstrap)) => {
-            voters::upgrade_to_dynamic_voters(&bootstrap)
-        }
+        Command::Quorum(QuorumCommand::Upgrade(args)) => voters::upgrade(&args),
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
         Command::Recover(args) => return recover::run(&args),
         Command::Key(command) => return keys::run(&command),

@@ -28,6 +28,7 @@ pub(crate) mod fastest;
 pub(crate) mod full_disk;
 pub(crate) mod head_start;
 mod key_index;
+mod last_record;
 pub(crate) mod slow_disk;
 pub(crate) mod trouble;
 
@@ -144,6 +145,8 @@ pub(crate) struct LeaderTransferState {
     has_tried_transfer: bool,
     /// The leadership transfer in progress, if any.
     active_transfer: Option<Transfer>,
+    /// Whether a transfer must wait for one more record. See `last_record`.
+    is_last_record_owed: bool,
     /// The next time to look for a voter with a higher priority, or `None` if none is configured.
     priority_check_deadline: Option<Instant>,
     /// The next time to look for a voter with a key index, while the leader is building its own.
@@ -229,9 +232,14 @@ impl Leader {
         }
     }
 
-    /// Returns whether the leadership transfer can complete: the whole log is committed, and the
-    /// successor has flushed it.
+    /// Returns whether the leadership transfer can complete.
     pub(crate) fn is_transfer_finished(&self, log_end: Offset) -> bool {
+        self.is_log_drained(log_end) && !self.transfer_state.is_last_record_owed
+    }
+
+    /// Returns whether a transfer has paused appends, the whole log is committed, and the successor
+    /// has flushed it.
+    fn is_log_drained(&self, log_end: Offset) -> bool {
         let end_of = |id: NodeId| {
             self.voters
                 .get(&id)
@@ -261,6 +269,7 @@ impl Raft {
                 .filter(|_| has_peers),
             has_tried_transfer: false,
             active_transfer: None,
+            is_last_record_owed: false,
             priority_check_deadline: self.first_priority_check_deadline(now),
             key_index_transfer_at: self.first_key_index_transfer_at(now),
             flush_lag: FlushLag::new(),

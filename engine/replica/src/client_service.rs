@@ -429,8 +429,9 @@ impl ClientService {
         }
         let is_round_free = waiting.confirmations.needs_polling();
         waiting.renewals.on_tick(cx, is_round_free);
-        let may_delete = !cx.broker.refuses_appends && !cx.broker.options.is_scratch_quorum;
-        cx.replica.advance_expiry(now, may_delete);
+        let is_stopping = cx.broker.refuses_appends;
+        let may_delete = !is_stopping && !cx.broker.options.is_scratch_quorum;
+        cx.replica.advance_expiry(now, may_delete, is_stopping);
         serve_confirmed_requests(cx, waiting);
         waiting
             .key_reads

@@ -57,6 +57,8 @@ pub(crate) struct KeyIndex {
     log_part_index: LogPartIndex,
     /// The values with a TTL header, including those from before expiry was switched on.
     pub expiring: ExpiringValues,
+    /// The number of values that were overwritten or deleted for good since the index was created.
+    pub overwritten_value_count: u64,
 }
 
 impl KeyIndex {
@@ -71,6 +73,7 @@ impl KeyIndex {
             undo_log_start_offset: start,
             log_part_index: LogPartIndex::new(BASE_MEMORY_BUDGET_BYTES),
             expiring: ExpiringValues::default(),
+            overwritten_value_count: 0,
         }
     }
 
@@ -207,6 +210,7 @@ impl KeyIndex {
             if let Some(replaced) = undo.previous_offset {
                 self.log_part_index.remove_value(replaced);
                 self.expiring.on_replacement_settled(replaced);
+                self.overwritten_value_count += 1;
             }
         }
         self.log_part_index.enforce_memory_budget();

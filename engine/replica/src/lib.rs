@@ -20,6 +20,7 @@ pub mod member;
 mod now;
 pub mod problems;
 pub mod replica;
+pub mod ttl;
 mod work;
 
 pub use now::Now;

@@ -28,7 +28,8 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 use std::io;
 
-/// How long a stopping leader waits for its pending appends to be committed.
+/// How long a stopping leader waits for its pending appends and the ages of its keys to be
+/// committed.
 const SHUTDOWN_DRAIN_TIMEOUT_MS: u64 = 500;
 /// How long a stopping leader waits for another voter to take over.
 const SUCCESSOR_WAIT_MS: u64 = 5_000;
@@ -490,8 +491,9 @@ impl Member {
         let is_late = self
             .shutdown_stage_deadline
             .is_some_and(|at| at <= now.instant);
+        let is_drained = !self.service.has_uncommitted() && !self.replica.is_handover_pending();
         match self.lifecycle_stage {
-            Stage::Draining if is_late || !self.service.has_uncommitted() => {
+            Stage::Draining if is_late || is_drained => {
                 self.enter_stage(Stage::Leaving, Some(now.instant.plus_ms(SUCCESSOR_WAIT_MS)));
                 self.replica.shutdown(now);
             }

@@ -56,12 +56,14 @@ mod snapshots;
 mod space;
 mod speed;
 mod times;
+mod ttl_ages;
 mod visible_end;
 mod voters;
 mod waits;
 
 use crate::key_index::batch_keys::KeyHasher;
 use crate::now::Now;
+use crate::ttl::TtlRules;
 pub use crate::work::batch_check::RecordFilter;
 pub use crate::work::read_id::ReadId;
 pub use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
@@ -98,6 +100,7 @@ use quorate_storage::tail::Tail;
 use quorate_storage::{
     DerivedState, LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, StateAt, voters_in,
 };
+use quorate_wire::problems::throttle::Throttle;
 pub use quota::{LogSize, QuotaLevel, segment_bytes_for_quota};
 use reads::{DiskReads, PendingRead};
 use repair::LogDamage;
@@ -164,6 +167,9 @@ pub struct Replica {
     timestamp_search: times::TimestampSearchState,
     commit_ages: commit_ages::CommitAgeTracker,
     expiry: expiry::Expiry,
+    age_records: ttl_ages::AgeRecords,
+    ttl_rules: TtlRules,
+    unchecked_writer_log_throttle: Throttle,
     /// The number of unflushed bytes above which the driver reads no client requests.
     unflushed_bytes_max: usize,
     initial_condition_settings: Option<ConditionSettings>,
@@ -239,6 +245,9 @@ impl Replica {
             timestamp_search: times::TimestampSearchState::default(),
             commit_ages: commit_ages::CommitAgeTracker::default(),
             expiry: expiry::Expiry::default(),
+            age_records: ttl_ages::AgeRecords::default(),
+            ttl_rules: options.ttl_rules,
+            unchecked_writer_log_throttle: Throttle::new(1, 60_000),
             unflushed_bytes_max: usize::MAX,
             initial_condition_settings: options.initial_condition_settings,
             has_voters_of_this_release: options.has_voters_of_this_release,

@@ -3,8 +3,8 @@
 //! The scenarios are a second quorum that lists a voter of the first by mistake (`names`), host
 //! names that lead to old addresses for a while (`stale_names`), a voter that rejoins with an empty
 //! disk (`joiners`), a backup that is restored twice (`restores`), a backup with keys that expire
-//! (`restored_ttls`), cloned disks that run beside their originals (`clones`), and a rollback of
-//! all disks to different moments (`rollbacks`).
+//! (`restored_ttls`), keys that nobody renews (`dead_keys`), cloned disks that run beside their
+//! originals (`clones`), and a rollback of all disks to different moments (`rollbacks`).
 //!
 //! These scenarios involve several quorums or log histories, so the main checkers, which assume a
 //! single log, do not apply. Each scenario runs on its own [`BootstrapSim`](site::BootstrapSim), a
@@ -17,6 +17,7 @@
 //! `sequences` uses the same simulator, but lists its scenarios with a program instead of a script.
 
 mod clones;
+mod dead_keys;
 mod joiners;
 mod names;
 mod restored_ttls;
@@ -56,7 +57,7 @@ pub(crate) fn run(
         stale_names::run(&plain, rng, trace)?;
         restored_ttls::run(&plain, rng, trace)?;
     }
-    Ok(())
+    dead_keys::run(&plain, rng, trace)
 }
 
 /// Reduces `scenario` to three voters that format themselves.
@@ -115,6 +116,9 @@ mod tests {
             }
             Violation::WrongGap { .. } => {
                 matches!(mutant, Mutant::GapOfLastLeader | Mutant::GapNotStored)
+            }
+            Violation::Stuck { what, .. } if what.contains("a dead key") => {
+                matches!(mutant, Mutant::AgesRestart | Mutant::QuotaStopsTtls)
             }
             _ => false,
         };

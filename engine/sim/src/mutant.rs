@@ -8,7 +8,7 @@ use crate::scenario::Scenario;
 pub use quorate_raft::Mutant;
 
 /// The planted bugs that the checkers of an ordinary run must detect.
-pub const MUTANTS: [Mutant; 61] = [
+pub const MUTANTS: [Mutant; 64] = [
     Mutant::VoteNotPersisted,
     Mutant::VoteBeforeFlush,
     Mutant::CommitsOldEpoch,
@@ -70,6 +70,9 @@ pub const MUTANTS: [Mutant; 61] = [
     Mutant::LeaderFlaps,
     Mutant::ReplicaServesUncommitted,
     Mutant::DeposedLeaderRenews,
+    Mutant::VoidedAgeUsed,
+    Mutant::AgesRestart,
+    Mutant::QuotaStopsTtls,
 ];
 
 impl Scenario {
@@ -90,6 +93,7 @@ impl Scenario {
                     | Mutant::LeaderFlaps
                     | Mutant::ReplicaServesUncommitted
                     | Mutant::DeposedLeaderRenews
+                    | Mutant::VoidedAgeUsed
                     | Mutant::RollbackIgnored
                     | Mutant::UnlistedQuorumHeard
                     | Mutant::OutgrownVoterLeads
@@ -132,5 +136,7 @@ pub(crate) fn needs_bootstrap_scenario(mutant: Mutant) -> bool {
             | Mutant::GapOfLastLeader
             | Mutant::GapNotStored
             | Mutant::GapOfAnyClock
+            | Mutant::AgesRestart
+            | Mutant::QuotaStopsTtls
     )
 }

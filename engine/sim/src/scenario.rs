@@ -18,6 +18,7 @@ use crate::faults::plan::{Planned, generate_fault_plan};
 use crate::rng::Rng;
 use crate::world::queue::{MS, Nanos, S, US};
 use quorate_raft::{BootstrapPolicy, HandOver, Mutant, NodeId, SlowDisk};
+use quorate_replica::ttl::TtlRules;
 use std::fmt;
 
 /// The minimum transfer rate, in bytes per second, at which a node considers a response to be
@@ -99,6 +100,10 @@ pub struct Scenario {
     pub voters_change_at: Option<Nanos>,
     /// Whether leaders hold write groups to wait for more appends, as on a real node.
     pub holds_write_groups: bool,
+    /// The limit between short and long TTLs, which is lowered so that a run can save ages.
+    pub ttl_rules: TtlRules,
+    /// The quota of the log, if it has one.
+    pub log_bytes_max: Option<u64>,
     /// The bug that is planted in all nodes, if any.
     pub mutant: Option<Mutant>,
 }
@@ -215,6 +220,10 @@ impl Scenario {
                 [FirstCommand::InitialControllers, FirstCommand::Start][(seed % 2) as usize],
             ]),
             holds_write_groups: true,
+            ttl_rules: TtlRules {
+                short_ttl_ms_max: [300, 900, 2_000][(seed % 3) as usize],
+            },
+            log_bytes_max: None,
             mutant: None,
         }
     }

@@ -1,6 +1,6 @@
 //! The types that represent a command as it is proposed, committed and applied.
 
-use quorate_format::{BatchBuilder, Condition, Header, NewRecord, is_misspelt_condition};
+use quorate_format::{BatchBuilder, Header, NewRecord, is_condition_header};
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -140,13 +140,13 @@ impl Proposal<'_> {
                 .iter()
                 .map(|(name, value)| (&**name, Some(&**value)));
             let headers: &[Header] = &headers.collect::<Vec<_>>();
-            let is_reserved = |name: &str| {
-                Condition::parse(name.as_bytes(), &[], drop).is_some()
-                    || is_misspelt_condition(name.as_bytes())
-            };
-            if headers.iter().any(|(name, _)| is_reserved(name)) {
+            if headers
+                .iter()
+                .any(|(name, _)| is_condition_header(name.as_bytes()))
+            {
                 return Err(format!(
-                    "record {index} has a quorate.if. header. Check conditions in apply instead"
+                    "record {index} has a header that is named like a condition or a TTL of \
+                     Quorate. Rename the header, and check conditions in apply"
                 ));
             }
             builder.push(NewRecord {

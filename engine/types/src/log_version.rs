@@ -13,8 +13,12 @@ pub const LOG_VERSION_ACCESS_CONTROL: u8 = 3;
 /// The log version in which keys expire.
 pub const LOG_VERSION_EXPIRY: u8 = 4;
 
+/// The log version that saves the ages of keys, and refuses conditions whose result a retry could
+/// falsify.
+pub const LOG_VERSION_SAVED_AGES: u8 = 5;
+
 /// The highest log version that this release reads.
-pub const LOG_VERSION_MAX: u8 = LOG_VERSION_EXPIRY;
+pub const LOG_VERSION_MAX: u8 = LOG_VERSION_SAVED_AGES;
 
 /// A bit that is set in a version above 3 if the log may store users and ACL rules.
 ///

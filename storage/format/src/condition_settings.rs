@@ -1,22 +1,30 @@
 //! Which conditions a log serves and whether its keys expire, as a control record of type 10002. It
-//! needs log version 2, or 4 with expiry.
+//! needs log version 2, or 4 with expiry. It also records the switch to version 5.
 //!
 //! | bytes | field of the value |
 //! |---|---|
 //! | 2 | version, 0 |
-//! | 1 | `conditions`: 0 off, 1 end, 2 on. With `expiry=on`, 128 is added |
+//! | 1 | `conditions`: 0 off, 1 end, 2 on. With `expiry=on`, 128 is added, and with version 5, 64 |
 //! | 8 | `conditions.keys.max` |
 //! | 8 | `expiry.start.offset`, only with `expiry=on` |
 
 use crate::control::{control_batch, first_control_record_value};
 use crate::policy::{PolicyError, parse_numeric_setting};
 use bytes::{Buf, BufMut};
-use quorate_types::{Epoch, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_EXPIRY, Offset};
+use quorate_types::{
+    Epoch, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_EXPIRY, LOG_VERSION_SAVED_AGES, Offset,
+};
 
 const CONDITION_SETTINGS_RECORD_TYPE: i16 = 10_002;
 
 /// The bit in the first encoded byte that says that keys expire.
 pub(crate) const EXPIRY_FLAG: u8 = 0x80;
+
+/// The bit in the first encoded byte that says that the log has version 5.
+pub(crate) const LOG_VERSION_5_FLAG: u8 = 0x40;
+
+/// The setting through which `quorate quorum upgrade` switches the log to version 5.
+pub const LOG_VERSION_SETTING: &str = "log.version";
 
 /// The setting that reports [`ConditionSettings::expiry_start`]. Only backups set it.
 const EXPIRY_START_SETTING: &str = "expiry.start.offset";
@@ -48,6 +56,8 @@ pub struct ConditionSettings {
     /// The offset from which records can have a TTL, or `None` if expiry is off. A TTL header
     /// before it has no effect. The leader fills in the offset when it appends the switch.
     pub expiry_start: Option<Offset>,
+    /// Whether the quorum has switched to [version 5](LOG_VERSION_SAVED_AGES).
+    pub has_log_version_5: bool,
 }
 
 impl Default for ConditionSettings {
@@ -56,18 +66,24 @@ impl Default for ConditionSettings {
             support_level: ConditionSupport::Off,
             live_keys_max: 16_000_000,
             expiry_start: None,
+            has_log_version_5: false,
         }
     }
 }
 
 impl ConditionSettings {
     /// The names by which an operator changes these settings.
-    pub const SETTING_NAMES: [&str; 3] = ["conditions", "conditions.keys.max", "expiry"];
+    pub const SETTING_NAMES: [&str; 4] = [
+        "conditions",
+        "conditions.keys.max",
+        "expiry",
+        LOG_VERSION_SETTING,
+    ];
 
     /// Changes one setting, like [`CleanupPolicy::set`](crate::CleanupPolicy::set).
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
         let value = value.map(str::trim);
-        let [conditions, keys_max, expiry] = Self::SETTING_NAMES;
+        let [conditions, keys_max, expiry, log_version] = Self::SETTING_NAMES;
         if name.trim() == conditions {
             let text = value.unwrap_or("off");
             let known = SUPPORT_LEVEL_NAMES
@@ -94,6 +110,15 @@ impl ConditionSettings {
                     });
                 }
             };
+        } else if name.trim() == log_version {
+            if value != Some("5") {
+                return Err(PolicyError::InvalidValue {
+                    name: log_version,
+                    value: value.unwrap_or_default().to_owned(),
+                    allowed: "5",
+                });
+            }
+            self.has_log_version_5 = true;
         } else if name == EXPIRY_START_SETTING {
             let start = parse_numeric_setting(EXPIRY_START_SETTING, value, 0, 0)?;
             self.expiry_start = Some(Offset(start));
@@ -105,19 +130,29 @@ impl ConditionSettings {
         Ok(())
     }
 
+    /// Returns the most memory that the keys with a TTL may take on each node: 64 bytes for each key
+    /// that `conditions.keys.max` allows, but at least 1 MiB.
+    #[must_use]
+    pub fn expiring_memory_bytes_max(self) -> u64 {
+        let keys_max = self.live_keys_max.unsigned_abs();
+        keys_max.saturating_mul(64).max(1 << 20)
+    }
+
     /// Returns the log version that a record with these settings needs.
     #[must_use]
     pub fn required_log_version(self) -> u8 {
         match self.expiry_start {
+            _ if self.has_log_version_5 => LOG_VERSION_SAVED_AGES,
             Some(_) => LOG_VERSION_EXPIRY,
             None => LOG_VERSION_CONDITIONAL_APPENDS,
         }
     }
 
-    /// Returns the settings and their values. With expiry, its start offset comes last.
+    /// Returns the settings and their values. The start of expiry and the log version come last,
+    /// if they are set.
     #[must_use]
     pub fn to_name_value_pairs(&self) -> Vec<(&'static str, String)> {
-        let [conditions, keys_max, expiry] = Self::SETTING_NAMES;
+        let [conditions, keys_max, expiry, log_version] = Self::SETTING_NAMES;
         let expiry_value = self.expiry_start.map_or("off", |_| "on");
         let mut pairs = vec![
             (
@@ -132,6 +167,10 @@ impl ConditionSettings {
         pairs.extend(
             self.expiry_start
                 .map(|start| (EXPIRY_START_SETTING, start.0.to_string())),
+        );
+        pairs.extend(
+            self.has_log_version_5
+                .then(|| (log_version, "5".to_owned())),
         );
         pairs
     }
@@ -160,7 +199,9 @@ impl ConditionSettings {
 
     /// Appends the encoded settings to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
-        out.put_u8(self.support_level as u8 | self.expiry_start.map_or(0, |_| EXPIRY_FLAG));
+        let expiry_flag = self.expiry_start.map_or(0, |_| EXPIRY_FLAG);
+        let version_flag = u8::from(self.has_log_version_5) * LOG_VERSION_5_FLAG;
+        out.put_u8(self.support_level as u8 | expiry_flag | version_flag);
         out.put_i64(self.live_keys_max);
         if let Some(start) = self.expiry_start {
             out.put_i64(start.0);
@@ -171,10 +212,11 @@ impl ConditionSettings {
     pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
         let first = rest.try_get_u8().ok()?;
         let support_level = SUPPORT_LEVEL_NAMES
-            .get(usize::from(first & !EXPIRY_FLAG))?
+            .get(usize::from(first & !(EXPIRY_FLAG | LOG_VERSION_5_FLAG)))?
             .0;
         Some(Self {
             support_level,
+            has_log_version_5: first & LOG_VERSION_5_FLAG != 0,
             live_keys_max: rest.try_get_i64().ok()?,
             expiry_start: match first & EXPIRY_FLAG {
                 0 => None,

@@ -24,61 +24,9 @@ const IF_OTHER_KEY_HEADER: &str = "quorate.if.other";
 const IF_END_HEADER: &str = "quorate.if.end";
 const IF_PART_HEADER: &str = "quorate.if.part";
 
-/// The longest header name that is checked for being a misspelt condition.
-pub(crate) const TYPO_CHECK_NAME_BYTES_MAX: usize = 32;
-
-/// Returns whether the leader examines a header with this name as a condition, valid or misspelt.
-#[must_use]
-#[inline]
-pub fn is_condition_header(name: &[u8]) -> bool {
-    let prefix = name.get(..CONDITION_HEADER_PREFIX.len());
-    prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case(CONDITION_HEADER_PREFIX))
-        || is_misspelt_condition(name)
-}
-
-/// Returns whether a header name without the `quorate.if.` prefix looks like a misspelt condition.
-/// The match ignores case, punctuation, a leading `x` and one typo.
-#[must_use]
-#[inline]
-pub fn is_misspelt_condition(name: &[u8]) -> bool {
-    let is_near = |byte: &u8| matches!(byte.to_ascii_lowercase(), b'q' | b'u');
-    (CONDITION_HEADER_PREFIX.len()..=TYPO_CHECK_NAME_BYTES_MAX).contains(&name.len())
-        && name[..5].iter().any(is_near)
-        && !name[..CONDITION_HEADER_PREFIX.len()].eq_ignore_ascii_case(CONDITION_HEADER_PREFIX)
-        && resembles_condition_header(name)
-}
-
-fn resembles_condition_header(name: &[u8]) -> bool {
-    let mut letters = [0; TYPO_CHECK_NAME_BYTES_MAX];
-    let mut count = 0;
-    for letter in name.iter().filter(|byte| byte.is_ascii_alphabetic()) {
-        letters[count] = letter.to_ascii_lowercase();
-        count += 1;
-    }
-    let letters = &letters[..count];
-    let letters = letters.strip_prefix(b"x").unwrap_or(letters);
-    let without_if = letters.strip_prefix(b"quorate");
-    CONDITION_HEADER_NAMES.iter().any(|known| {
-        let word = &known.as_bytes()[CONDITION_HEADER_PREFIX.len()..];
-        let start = letters.strip_suffix(word);
-        let end = letters.strip_prefix(b"quorateif");
-        without_if == Some(word)
-            || start.is_some_and(|start| is_within_edit_distance_one(start, b"quorateif"))
-            || end.is_some_and(|end| is_within_edit_distance_one(end, word))
-    })
-}
-
-/// Returns whether at most one letter is wrong, missing, added, or swapped with the next.
-fn is_within_edit_distance_one(one: &[u8], other: &[u8]) -> bool {
-    let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
-    match (&one[same..], &other[same..]) {
-        ([a, b, one @ ..], [c, d, other @ ..]) if (a, b, one) == (d, c, other) => true,
-        (one, other) => {
-            let [after, other_after] = [one, other].map(|rest| rest.get(1..).unwrap_or_default());
-            after == other_after || after == other || one == other_after
-        }
-    }
-}
+/// The header with which a producer without idempotence says that it finds out by itself whether a
+/// refused write was stored by an earlier attempt. Its value does not matter.
+pub const WRITER_CHECKS_HEADER: &str = "quorate.writer.checks";
 
 /// A precondition for appending a record. `K` is the key type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -293,20 +241,5 @@ mod tests {
             }
         }
         assert_eq!(parse("quorate.iffy", "1"), None);
-    }
-
-    #[test]
-    fn misspelt_condition_headers_are_recognised_and_unrelated_names_are_not() {
-        let misspelt = "quorate.if-absent quorate-if-offset quorate_if_other QUORATE_IF_END \
-            quorate.ifAbsent X-Quorate-If-Part quorate.absent quorat.if.offset qourate.if.end \
-            kuorate.if.absent quorate.is.absent quorate-if-ofset \u{feff}quorate.if.absent";
-        for name in misspelt.split(' ').chain([" quorate.if.absent"]) {
-            assert!(is_misspelt_condition(name.as_bytes()), "{name}");
-        }
-        let others = "quorate.if.absent quorate.iffy quorate.trace.id queue.offset traceparent \
-            quota.if.absent quorate.source.offset q";
-        for name in others.split(' ') {
-            assert!(!is_misspelt_condition(name.as_bytes()), "{name}");
-        }
     }
 }

@@ -22,6 +22,7 @@ mod crc;
 mod epoch_checkpoint;
 mod group_members;
 mod group_offset;
+mod header_names;
 mod kraft;
 mod log_identity;
 mod machine;
@@ -39,6 +40,7 @@ mod retained;
 mod snapshot;
 mod stored_states;
 mod ttl;
+mod ttl_ages;
 mod varint;
 mod voter_holders;
 mod voters;
@@ -54,8 +56,8 @@ pub use batch::{
 };
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
-pub use condition_settings::{ConditionSettings, ConditionSupport};
-pub use conditions::{Condition, FailedCondition, is_condition_header, is_misspelt_condition};
+pub use condition_settings::{ConditionSettings, ConditionSupport, LOG_VERSION_SETTING};
+pub use conditions::{Condition, FailedCondition, WRITER_CHECKS_HEADER};
 pub use control::{
     ControlError, ControlRecord, LeaderChange, decode_control_record, leader_change_batch,
     leader_change_batch_keeping_groups, no_op_batch, snapshot_footer_batch, snapshot_header_batch,
@@ -67,6 +69,7 @@ pub use group_members::group_members_batch;
 pub use group_members::{decode_group_members, decode_group_members_batch, encode_group_members};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
 pub use group_offset::{decode_group_offset, encode_group_offset};
+pub use header_names::{is_condition_header, is_misspelt_header};
 pub use kraft::for_kraft;
 pub use log_identity::LogFormat;
 pub use log_identity::{
@@ -110,7 +113,8 @@ pub use stored_states::{
     ACCESS_TABLES_SECTION_TAG, CONDITIONS_SECTION_TAG, join_derived_state_sections,
     split_derived_state_sections,
 };
-pub use ttl::{EXPIRY_OFF_MESSAGE, TTL_HEADER, TTL_RANGE_MS, parse_ttl, resembles_ttl_header};
+pub use ttl::{EXPIRY_OFF_MESSAGE, TTL_HEADER, TTL_RANGE_MS, parse_ttl};
+pub use ttl_ages::{AgeRange, AgesRecord};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 

@@ -2,8 +2,10 @@
 //! for the layout.
 
 use crate::batch::BatchHeader;
-use crate::conditions::{CONDITION_HEADER_PREFIX, TYPO_CHECK_NAME_BYTES_MAX, is_condition_header};
-use crate::ttl::resembles_ttl_header;
+use crate::header_names::{
+    TYPO_CHECK_NAME_BYTES_MAX, TYPO_CHECK_NAME_BYTES_MIN, is_condition_header,
+};
+use crate::ttl::TTL_HEADER;
 use crate::varint::read_zigzag_i64;
 use std::io::{BufRead, ErrorKind};
 
@@ -131,12 +133,12 @@ fn check_record(
     let mut has_conditions = false;
     for _ in 0..headers {
         let mut length = read_length(source, "a header key is truncated", "a header has no key")?;
-        if length >= CONDITION_HEADER_PREFIX.len() as u64 {
+        if length >= TYPO_CHECK_NAME_BYTES_MIN as u64 {
             // One byte more tells a longer name from the longest misspelling.
             let mut start = [0; TYPO_CHECK_NAME_BYTES_MAX + 1];
             let start = &mut start[..length.min(TYPO_CHECK_NAME_BYTES_MAX as u64 + 1) as usize];
             source.fill(start, "a header key is truncated")?;
-            has_conditions |= is_condition_header(start) || resembles_ttl_header(start);
+            has_conditions |= is_condition_header(start) || start == TTL_HEADER.as_bytes();
             length -= start.len() as u64;
         }
         skip_within_record(source, length, end, "a header key is truncated")?;

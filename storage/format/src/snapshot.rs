@@ -70,7 +70,7 @@ const FOOTER_SIZE_TAG: u64 = 10_071;
 
 /// Invalid UTF-8 bytes that are prefixed to the cluster ID in a snapshot. They make older releases
 /// reject the snapshot, instead of silently dropping its settings for keys or its users.
-const DOWNGRADE_GUARD_PREFIX: [u8; 3] = [255; 3];
+const DOWNGRADE_GUARD_PREFIX: [u8; 4] = [255; 4];
 
 /// The metadata in a snapshot's first batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -339,8 +339,8 @@ impl SnapshotHeader {
             match tag {
                 LOG_RANGE_TAG => header.log_range = Some(decode_log_range(field)?),
                 CLUSTER_ID_TAG => {
-                    let mut ids =
-                        [3, 2, 1].map(|count| field.strip_prefix(&DOWNGRADE_GUARD_PREFIX[..count]));
+                    let mut ids = [4, 3, 2, 1]
+                        .map(|count| field.strip_prefix(&DOWNGRADE_GUARD_PREFIX[..count]));
                     let id = ids.iter_mut().find_map(Option::take).unwrap_or(field);
                     if !id.is_empty() || field.is_empty() {
                         header.cluster_id = Some(str::from_utf8(id).ok()?.to_owned());

@@ -9,7 +9,7 @@
 //! the second part, then the first one. That begins with a checksum and the version 0
 //! ```
 
-use crate::condition_settings::EXPIRY_FLAG;
+use crate::condition_settings::{EXPIRY_FLAG, LOG_VERSION_5_FLAG};
 use crate::crc::crc32c;
 use bytes::{Buf, BufMut};
 
@@ -61,6 +61,7 @@ pub(crate) fn log_versions_needed_for(mut second: &[u8]) -> usize {
         count = 2;
     }
     match second {
+        [CONDITIONS_SECTION_TAG, first, ..] if first & LOG_VERSION_5_FLAG != 0 => 4,
         [CONDITIONS_SECTION_TAG, first, ..] if first & EXPIRY_FLAG != 0 => 3,
         [CONDITIONS_SECTION_TAG, ..] => count.max(1),
         _ => count,

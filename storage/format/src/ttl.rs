@@ -18,17 +18,6 @@ const EXPIRING_KEY_BYTES_MAX: usize = 32 << 10;
 pub const EXPIRY_OFF_MESSAGE: &str = "expiry is switched off, so keys cannot have a TTL. Upgrade \
     all nodes to release 0.8.0 or later, and run: quorate quorum policy --set expiry=on";
 
-/// Returns whether a header name is [`TTL_HEADER`] or looks like a misspelling of it. The match
-/// ignores case, punctuation and the unit.
-#[must_use]
-pub fn resembles_ttl_header(name: &[u8]) -> bool {
-    let letters = name.iter().filter(|byte| byte.is_ascii_alphabetic());
-    let mut letters = letters.map(u8::to_ascii_lowercase);
-    b"quoratettl"
-        .iter()
-        .all(|expected| letters.next() == Some(*expected))
-}
-
 /// Parses the value of a [`TTL_HEADER`].
 ///
 /// # Errors
@@ -76,16 +65,6 @@ mod tests {
         }
         for text in ["0", "99", "2592000001", "99999999999999999999"] {
             assert!(parse_ttl(text.as_bytes()).unwrap_err().contains("between"));
-        }
-    }
-
-    #[test]
-    fn misspelt_names_are_recognized_and_other_headers_are_not() {
-        for name in [TTL_HEADER, "quorate.ttl", "Quorate-TTL-ms", "quorate_ttl_s"] {
-            assert!(resembles_ttl_header(name.as_bytes()), "{name}");
-        }
-        for name in ["ttl", "ttl.ms", "x-message-ttl", "quorate.trace", "quorate"] {
-            assert!(!resembles_ttl_header(name.as_bytes()), "{name}");
         }
     }
 }

@@ -11,9 +11,10 @@ use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::LatestRefusedBatches;
+use crate::log::saved_ages::SavedAges;
 use quorate_format::StateMachineRecord;
 use quorate_format::{
-    BatchHeader, ConditionSettings, RefusedBatchRecord, access_edits_in_batch,
+    AgesRecord, BatchHeader, ConditionSettings, RefusedBatchRecord, access_edits_in_batch,
     clears_group_memberships, decode_group_members_batch, group_offset_in,
 };
 use quorate_raft::{Instant, LOG_VERSION_ACCESS_CONTROL, Offset, combine_log_versions};
@@ -38,6 +39,8 @@ pub struct DerivedState {
     pub condition_settings: Option<ConditionSettings>,
     /// The latest rejected batches, whose retries must be rejected too.
     pub refused_batches: LatestRefusedBatches,
+    /// The saved ages of keys with long TTLs, which need log version 5.
+    pub saved_ages: SavedAges,
     /// The state machine that the log belongs to, if any. When this is set, `condition_settings` is
     /// set too.
     pub state_machine: Option<StateMachineRecord>,
@@ -67,6 +70,7 @@ impl DerivedState {
             data_end: assumed_data_end_offset(log_start),
             condition_settings: None,
             refused_batches: LatestRefusedBatches::default(),
+            saved_ages: SavedAges::default(),
             state_machine: None,
             access_tables: None,
         }
@@ -110,6 +114,9 @@ impl DerivedState {
         } else if let Some(refusal) = RefusedBatchRecord::from_control_batch(batch) {
             self.group_record_bytes.add(header.base_offset, header.size);
             self.refused_batches.add(header.base_offset, refusal);
+        } else if let Some(ages) = AgesRecord::from_control_batch(batch) {
+            self.group_record_bytes.add(header.base_offset, header.size);
+            self.saved_ages.apply(&ages);
         } else if let Some(settings) = ConditionSettings::from_control_batch(batch) {
             self.condition_settings = Some(settings);
         } else if let Some(machine) = StateMachineRecord::from_control_batch(batch) {
@@ -124,8 +131,8 @@ impl DerivedState {
         }
     }
 
-    /// Estimates the log bytes from `start` on that hold consumer group state or batch rejections.
-    /// The estimate is never too high.
+    /// Estimates the log bytes from `start` on that hold consumer group state, batch rejections or
+    /// ages of keys. The estimate is never too high.
     #[must_use]
     pub fn group_bytes_from(&self, start: Offset) -> u64 {
         self.group_record_bytes.bytes_since_offset(start)
@@ -141,6 +148,7 @@ impl DerivedState {
             group_members: self.group_members.clone(),
             group_record_bytes: self.group_record_bytes.clone(),
             refused_batches: self.refused_batches.clone(),
+            saved_ages: self.saved_ages.clone(),
             state_machine: self.state_machine.clone(),
             access_tables: self.access_tables.clone(),
             ..*self
@@ -158,6 +166,10 @@ impl DerivedState {
             + of_map(
                 self.refused_batches != earlier.refused_batches,
                 128 * self.refused_batches.count(),
+            )
+            + of_map(
+                self.saved_ages != earlier.saved_ages,
+                64 * self.saved_ages.table.range_count(),
             )
             + self
                 .group_record_bytes
@@ -178,6 +190,7 @@ impl DerivedState {
             data_end,
             condition_settings,
             refused_batches,
+            saved_ages,
             state_machine,
             access_tables,
         } = self;
@@ -188,6 +201,7 @@ impl DerivedState {
             && *data_end == other.data_end
             && *condition_settings == other.condition_settings
             && *refused_batches == other.refused_batches
+            && *saved_ages == other.saved_ages
             && *state_machine == other.state_machine
             && *access_tables == other.access_tables
     }

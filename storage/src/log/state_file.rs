@@ -21,8 +21,8 @@ use std::path::Path;
 pub(crate) const PARTITION_METADATA_FILE_NAME: &str = "partition.metadata";
 pub(crate) const LOG_IDENTITY_FILE_NAME: &str = "quorate-log";
 /// The supported `quorate-log` versions, for error messages.
-const SUPPORTED_LOG_VERSIONS: &str = "0 to 4";
-const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 4, "correct LOG_VERSIONS");
+const SUPPORTED_LOG_VERSIONS: &str = "0 to 5";
+const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 5, "correct LOG_VERSIONS");
 pub(crate) const PRODUCERS_FILE_NAME: &str = "quorate-producers";
 
 /// The maximum size of a state file, enough for 30 million epochs: an election every second for a

@@ -7,9 +7,10 @@ use crate::log::scan::{BatchScanner, ScanError};
 use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_segment_name};
 use quorate_format::{
-    BatchError, BatchHeader, Codec, ConditionSettings, ControlRecord, Decompressor, LoggedVoters,
-    MetadataRecord, NO_OP_RECORD_TYPE, Record, RefusedBatchRecord, decode_control_record,
-    decode_group_members_batch, decode_metadata_record, decode_voters, group_offset_in, records,
+    AgesRecord, BatchError, BatchHeader, Codec, ConditionSettings, ControlRecord, Decompressor,
+    LoggedVoters, MetadataRecord, NO_OP_RECORD_TYPE, Record, RefusedBatchRecord,
+    decode_control_record, decode_group_members_batch, decode_metadata_record, decode_voters,
+    group_offset_in, records,
 };
 use serde::{Serialize, Serializer};
 use std::io;
@@ -307,6 +308,13 @@ fn describe_control_batch(bytes: &[u8]) -> Vec<String> {
             "REFUSED_BATCH producer {} sequences {} to {}",
             refusal.producer_id, refusal.first_sequence, refusal.last_sequence
         )];
+    }
+    if let Some(ages) = AgesRecord::from_control_batch(bytes) {
+        return vec![match ages {
+            AgesRecord::Handover(ranges) => format!("AGES_HANDED_OVER ranges {}", ranges.len()),
+            AgesRecord::Save { ranges, .. } => format!("AGES_SAVED ranges {}", ranges.len()),
+            AgesRecord::Void(offsets) => format!("AGES_VOIDED offsets {offsets:?}"),
+        }];
     }
     let Ok(records) = records(bytes) else {
         return Vec::new();

@@ -180,7 +180,7 @@ impl Command {
                 QuorumCommand::AddVoter(args) | QuorumCommand::RemoveVoter(args) => {
                     &args.bootstrap.quorum.access
                 }
-                QuorumCommand::Upgrade(bootstrap) => &bootstrap.quorum.access,
+                QuorumCommand::Upgrade(args) => &args.bootstrap.quorum.access,
                 QuorumCommand::Policy(args) => &args.bootstrap.quorum.access,
             }),
             Self::Key(command) => Some(&command.common_args().quorum.access),
@@ -221,18 +221,21 @@ pub(super) enum QuorumCommand {
     AddVoter(VoterArgs),
     /// Demote a voter to an observer
     RemoveVoter(VoterArgs),
-    /// For existing installations: move static voters into the log, so that they can be changed
+    /// For existing installations: move static voters into the log, and raise the log version
     #[command(after_help = "\
-Static voters are defined by controller.quorum.voters in the configuration of `quorate server`. A
-quorum that was created by `quorate start` does not need this command.
+Static voters are defined by controller.quorum.voters in the configuration of `quorate server`. After
+they have moved into the log, replace that setting with controller.quorum.bootstrap.servers at the
+next restart of each node.
 
-All voters must run a release that supports voter changes. The upgrade cannot be undone, and earlier
-releases can no longer open the data directories. At the next restart of each node, replace
-controller.quorum.voters with controller.quorum.bootstrap.servers.
+With --to 5, the quorum also saves the ages of long TTLs, and refuses conditions from producers
+without idempotence. A quorum that this release has created with `quorate start` needs neither step.
+
+All nodes must be running, and support the version. The upgrade cannot be undone, and earlier
+releases can no longer open the data directories.
 
 Example:
-  quorate quorum upgrade --bootstrap-server 127.0.0.1:9092")]
-    Upgrade(Bootstrap),
+  quorate quorum upgrade --to 5 --bootstrap-server 127.0.0.1:9092")]
+    Upgrade(UpgradeArgs),
     /// Show or change the retention policy of the log, and enable conditional writes
     Policy(PolicyArgs),
 }
@@ -511,6 +514,15 @@ pub(super) struct PolicyArgs {
     /// Change a setting. May be given several times
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct UpgradeArgs {
+    #[command(flatten)]
+    pub bootstrap: Bootstrap,
+    /// Also switch the log to this version
+    #[arg(long, value_name = "VERSION", value_parser = ["5"])]
+    pub to: Option<String>,
 }
 
 #[derive(Debug, Args)]

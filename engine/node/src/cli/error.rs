@@ -65,6 +65,9 @@ pub enum CliError {
     /// The leader's DescribeQuorum response does not contain the log's partition.
     #[error("the leader's response does not describe this quorum. Check --topic")]
     NoQuorum,
+    /// The leader runs a release without the requested log version.
+    #[error("the leader does not support this log version. Upgrade all nodes, and try again")]
+    LeaderLacksLogVersion,
     /// The target of a leadership transfer is not a voter.
     #[error("node {id} is not a voter of this quorum. `quorate quorum describe` lists the voters")]
     NotAVoter {

@@ -2,11 +2,12 @@
 //! `upgrade`.
 
 use super::CliError;
-use super::args::{Bootstrap, BootstrapAddresses, ReassignArgs, VoterArgs};
+use super::args::{Bootstrap, BootstrapAddresses, ReassignArgs, UpgradeArgs, VoterArgs};
 use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::output::Output;
 use quorate_client::internal::{ReassignmentTracker, format_node_ids};
 use quorate_client::{Client, QuorumInfo, TargetInfo, TargetWait};
+use quorate_format::LOG_VERSION_SETTING;
 use quorate_format::wall_clock::unix_ms;
 use quorate_wire::problems::{ProblemKind, describe};
 use std::time::Duration;
@@ -58,9 +59,20 @@ pub(super) fn remove(args: &VoterArgs) -> Result<(), CliError> {
     })
 }
 
-pub(super) fn upgrade_to_dynamic_voters(bootstrap: &Bootstrap) -> Result<(), CliError> {
-    run_voter_change(bootstrap, async |client| {
+pub(super) fn upgrade(args: &UpgradeArgs) -> Result<(), CliError> {
+    run_voter_change(&args.bootstrap, async |client| {
         client.upgrade_voters().await?;
+        if let Some(version) = &args.to {
+            let setting = (LOG_VERSION_SETTING.to_owned(), Some(version.clone()));
+            match client.change_log_settings(&[setting]).await {
+                // This is how a leader of release 0.8.0 refuses a setting that it does not know.
+                Err(error) if error.to_string().contains("cannot be set here") => {
+                    return Err(CliError::LeaderLacksLogVersion);
+                }
+                changed => changed?,
+            }
+            print(&[format!("log version {version}")])?;
+        }
         print_voters(client).await
     })
 }

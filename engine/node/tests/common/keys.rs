@@ -144,3 +144,16 @@ pub async fn write_long_history(client: &Client, count: usize) -> TestResult {
     }
     Ok(())
 }
+
+/// Returns a batch without a producer id that sets `key` if it is absent.
+pub fn conditional_batch(key: &str, does_writer_check: bool) -> Bytes {
+    let mut headers = vec![("quorate.if.absent", None)];
+    headers.extend(does_writer_check.then_some(("quorate.writer.checks", None)));
+    let mut builder = BatchBuilder::produced();
+    builder.push(NewRecord {
+        key: Some(key.as_bytes()),
+        headers: &headers,
+        ..NewRecord::value(1, b"value")
+    });
+    builder.build().into()
+}

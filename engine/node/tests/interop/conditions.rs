@@ -47,6 +47,7 @@ impl Writers for Program {
 }
 
 struct Librdkafka {
+    producer: Producer,
     producers: Vec<FutureProducer>,
     sent: HashMap<String, DeliveryFuture>,
     runtime: Runtime,
@@ -58,6 +59,13 @@ impl Writers for Librdkafka {
             key,
             value: Some(argument),
         });
+        let headers = match self.producer {
+            Producer::Idempotent => headers,
+            _ => headers.insert(Header {
+                key: "quorate.writer.checks",
+                value: Some(""),
+            }),
+        };
         let record = FutureRecord::to(TOPIC)
             .key(KEY)
             .payload(value)
@@ -234,6 +242,7 @@ fn count_with_librdkafka(producer: Producer) -> TestResult {
             (producer == Producer::Idempotent).to_string(),
         );
         Librdkafka {
+            producer,
             producers: ALL.map(|_| config.create().expect("a producer")).collect(),
             sent: HashMap::new(),
             runtime: Runtime::new().expect("a runtime"),

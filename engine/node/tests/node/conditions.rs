@@ -1,6 +1,8 @@
 //! Tests of conditional writes on a single node: each condition, its errors and its limits.
 
-use crate::common::keys::{client_of, failure_of, gzipped, offset_of, set_policy, with_conditions};
+use crate::common::keys::{
+    client_of, conditional_batch, failure_of, gzipped, offset_of, set_policy, with_conditions,
+};
 use crate::common::{TestResult, assert_refused, commit_offset, fixed_voter, read_all, voter};
 use quorate_client::{
     BatchBuilder, Bytes, Condition, ErrorCode, KeyError, NewRecord, Offset, Write,
@@ -103,15 +105,49 @@ async fn log_end_condition_ignores_control_records_and_multipart_writes_need_one
             .map(|&number| put_if("p", Condition::Part { number, count: 2 }))
             .collect()
     };
-    for (numbers, record) in [(&[1][..], 0), (&[2], 0), (&[1, 1, 2], 1), (&[1, 2, 1], 2)] {
-        assert_eq!(
-            failure_of(client.write(&parts(numbers)).await),
-            (record, None)
-        );
+    for numbers in [&[1][..], &[2], &[1, 1, 2], &[1, 2, 1]] {
+        let split = client.write(&parts(numbers)).await;
+        assert_fails(split, ErrorCode::INVALID_RECORD, "linger.ms");
     }
     client.write(&parts(&[1, 2, 1, 2])).await?;
     let on_key = client.write(&[put_if("new", Condition::Absent)]).await;
     assert_fails(on_key, ErrorCode::POLICY_VIOLATION, "conditions=on");
+    Ok(())
+}
+
+#[tokio::test]
+async fn condition_without_a_producer_id_needs_a_writer_that_checks_for_itself() -> TestResult {
+    let voter = voter().start()?;
+    let mut client = client_of(&voter).await?;
+    let unchecked = conditional_batch("key", false);
+    for batch in [gzipped(&unchecked)?, unchecked] {
+        let refused = client.produce(batch).await.map_err(KeyError::from);
+        assert_fails(refused, ErrorCode::POLICY_VIOLATION, "enable.idempotence");
+    }
+    voter.wait_for_log(1, &["refused a write", "quorate.writer.checks"]);
+    assert_eq!(offset_of(&client, "key").await?, None);
+    client.produce(conditional_batch("key", true)).await?;
+    let part = with_header(Some(b"part"), b"", ("quorate.if.part", "1/1"));
+    client.produce(part).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn node_warns_before_its_keys_reach_a_limit_and_when_heartbeats_fill_its_log() -> TestResult {
+    let voter = voter().start()?;
+    set_policy(&voter, &["conditions.keys.max=34"]).expect_success();
+    let client = client_of(&voter).await?;
+    for number in 0..31 {
+        let write = Write::put(format!("{number:0>32000}"), "");
+        client
+            .write(&[write.with_ttl(crate::common::s(600))])
+            .await?;
+    }
+    voter.wait_for_log(1, &["nearly reached conditions.keys.max"]);
+    voter.wait_for_log(1, &["nearly reached its memory for keys with a TTL"]);
+    let heartbeats = vec![Write::put("lock/heartbeat", ""); 1_001];
+    client.write(&heartbeats).await?;
+    voter.wait_for_log(1, &["keeps every overwritten value"]);
     Ok(())
 }
 

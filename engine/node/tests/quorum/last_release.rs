@@ -2,6 +2,7 @@
 //! programs. `.ci/release upgrades` runs all tests that have `last_release` in their path.
 
 mod clients;
+mod log_version_5;
 mod programs;
 mod workers;
 

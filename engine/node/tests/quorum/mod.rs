@@ -26,6 +26,7 @@ mod copies;
 mod damaged_snapshots;
 mod damaged_starts;
 mod damaged_voters;
+mod dead_keys;
 mod deletion;
 mod discovery;
 mod duplicate_ids;

@@ -150,6 +150,12 @@ pub enum Mutant {
     ReplicaServesUncommitted,
     /// A leader acknowledges renewals without confirming that it still leads.
     DeposedLeaderRenews,
+    /// A renewal leaves the key's saved or handed-over age in force.
+    VoidedAgeUsed,
+    /// Each leader restarts all TTLs.
+    AgesRestart,
+    /// TTLs stand still while the quota is used up.
+    QuotaStopsTtls,
     /// A leader holds a write group for as long as it leads.
     HoldNeverEnds,
 

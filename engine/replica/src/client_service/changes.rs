@@ -7,7 +7,7 @@
 use super::broker::Broker;
 use super::configs::{
     PolicyChangeResponse, append_config_changes, changes_condition_settings,
-    check_voters_agree_on_retention, settings_after_changes, switches_expiry_on,
+    check_voters_agree_on_retention, raised_log_version, settings_after_changes,
     validate_policy_change,
 };
 use super::context::{Context, PendingRequests, Requester};
@@ -653,13 +653,17 @@ fn unsupported_change_refusal(
                  Add Kafka's nodes with kafka-metadata-quorum.sh add-controller"
             ),
         ),
-        ChangeKind::Policy { changes, .. } if switches_expiry_on(replica, changes) => (
-            ErrorCode::UNSUPPORTED_VERSION,
-            format!(
-                "these nodes have not confirmed that they support expiry: {named}. Check that they \
-                 are running Quorate and not Kafka, and try again"
-            ),
-        ),
+        ChangeKind::Policy { changes, .. }
+            if let Some(version) = raised_log_version(replica, changes) =>
+        {
+            (
+                ErrorCode::UNSUPPORTED_VERSION,
+                format!(
+                    "these nodes have not confirmed that they support log version {version}: {named}. \
+                 Check that they are running this release of Quorate, and try again"
+                ),
+            )
+        }
         ChangeKind::Policy { changes, .. } if changes_condition_settings(replica, changes) => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(

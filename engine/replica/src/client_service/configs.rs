@@ -10,7 +10,7 @@ use quorate_format::{
     BATCH_BYTES_MAX, Cleanup, CleanupPolicy, ConditionSettings, ConditionSupport, POLICY_SETTINGS,
     PolicyError,
 };
-use quorate_raft::{ErrorCode, LOG_VERSION_EXPIRY, Offset, Role, VoterChangeError};
+use quorate_raft::{ErrorCode, Offset, Role, VoterChangeError};
 use quorate_wire::describe_configs::{
     ConfigSynonym, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
     DescribeConfigsResult, DescribedConfig, NODE_RESOURCE, TOPIC_RESOURCE,
@@ -136,10 +136,11 @@ fn check_expiry_change(replica: &Replica, new: ConditionSettings) -> Result<(), 
     }
 }
 
-/// Returns whether `configs` are valid changes that switch expiry on.
-pub(super) fn switches_expiry_on(replica: &Replica, configs: &[AlteredConfig]) -> bool {
-    replica.expiry_start().is_none()
-        && settings_after_changes(replica, configs).is_ok_and(|(_, new)| new.expiry_start.is_some())
+/// Returns the log version above that of conditions to which the valid changes `configs` switch.
+pub(super) fn raised_log_version(replica: &Replica, configs: &[AlteredConfig]) -> Option<u8> {
+    let (_, new) = settings_after_changes(replica, configs).ok()?;
+    let current = replica.condition_settings().required_log_version();
+    Some(new.required_log_version()).filter(|version| *version > current)
 }
 
 fn is_condition_setting(config: &AlteredConfig) -> bool {
@@ -188,9 +189,9 @@ pub(super) fn append_config_changes(
         return Err(VoterChangeError::NotReady);
     }
     let (policy, settings) = settings_after_changes(replica, configs).expect("they were accepted");
-    if switches_expiry_on(replica, configs) {
-        // An observer that runs Kafka would stop receiving records.
-        let unable = (replica.raft()).followers_below_log_version(now.instant, LOG_VERSION_EXPIRY);
+    if let Some(version) = raised_log_version(replica, configs) {
+        // An observer that runs Kafka or an older release would stop receiving records.
+        let unable = (replica.raft()).followers_below_log_version(now.instant, version);
         if !unable.is_empty() {
             return Err(VoterChangeError::Unsupported(unable));
         }
@@ -302,8 +303,8 @@ impl Broker {
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         if is_shared && settings != ConditionSettings::default() {
-            let message =
-                "with records=kraft there are no conditions, because its records have no headers";
+            let message = "with records=kraft there are no conditions, and no log versions that Kafka's nodes \
+                 cannot read";
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         Ok(policy)

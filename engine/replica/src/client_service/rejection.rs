@@ -62,6 +62,7 @@ impl BatchRejection {
             }
             AppendError::NotReady => Self::with_message(ErrorCode::NOT_ENOUGH_REPLICAS, error),
             AppendError::NotServed(_)
+            | AppendError::NotIdempotent
             | AppendError::TooManyKeys(_)
             | AppendError::TooManyExpiringKeys(_) => {
                 Self::with_message(ErrorCode::POLICY_VIOLATION, error)

@@ -12,7 +12,7 @@ use super::confirmations::CONFIRMATION_TIMEOUT_MS;
 use super::context::{Context, PendingRequests, Requester};
 use crate::replica::{RefusedRenewals, Replica};
 use crate::work::response::Answer;
-use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Mutant, Role};
+use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Mutant, Offset, Role};
 use quorate_wire::ApiResponse;
 use quorate_wire::renewal::{RENEWAL_LINGER_MS_MAX, RenewalBatch, RenewalRequest, RenewalResponse};
 use std::collections::VecDeque;
@@ -57,6 +57,8 @@ impl Renewal {
 /// The renewals that share a confirmation round.
 struct RenewalRound {
     round: ConfirmationRound,
+    /// The offset that must be committed too, so that no voided age survives.
+    ages_record_end: Offset,
     deadline: Instant,
     renewals: Vec<Renewal>,
 }
@@ -150,12 +152,15 @@ impl Renewals {
             };
             self.rounds.push_back(RenewalRound {
                 round,
+                ages_record_end: cx.replica.ages_record_end(),
                 deadline: now.plus_ms(CONFIRMATION_TIMEOUT_MS),
                 renewals: std::mem::take(&mut self.lingering),
             });
         }
         while let Some(first) = self.rounds.front() {
-            let is_confirmed = cx.replica.raft().is_leadership_confirmed(first.round);
+            let raft = cx.replica.raft();
+            let is_confirmed = raft.is_leadership_confirmed(first.round)
+                && raft.high_watermark() >= Some(first.ages_record_end);
             let has_ended = |first: &mut RenewalRound| is_confirmed || first.deadline <= now;
             let Some(ended) = self.rounds.pop_front_if(has_ended) else {
                 break;
@@ -186,7 +191,7 @@ fn take_batch(
 }
 
 fn renew_keys(cx: &mut Context, batch: &RenewalBatch) -> Result<RefusedRenewals, RenewalError> {
-    if cx.replica.raft().role() != Role::Leader {
+    if cx.replica.raft().role() != Role::Leader || cx.replica.has_begun_handover() {
         return Err(NOT_LEADER_ERROR);
     }
     if let Some(message) = cx.replica.unsupported_expiry_message() {

@@ -1,8 +1,7 @@
 //! Extracts the hashed keys, the TTLs and the conditions of a batch, for use with the key index.
 
 use quorate_format::{
-    BatchError, BatchHeader, Condition, TTL_HEADER, is_misspelt_condition, keyed_records,
-    resembles_ttl_header,
+    BatchError, BatchHeader, Condition, WRITER_CHECKS_HEADER, is_misspelt_header, keyed_records,
 };
 use siphasher::sip128::SipHasher13;
 use std::hash::{BuildHasher, RandomState};
@@ -59,10 +58,11 @@ pub(crate) struct BatchKeys {
     pub key_changes: Vec<KeyChange>,
     /// The batch's conditions, each with the relative offset of its record.
     pub conditions: Vec<(u32, Condition<KeyHash>)>,
-    /// The relative offset of the first record with a header that looks like a misspelt condition.
-    pub misspelt_condition_record: Option<u32>,
-    /// The relative offset of the first record with a header that looks like a misspelt TTL.
-    pub misspelt_ttl_record: Option<u32>,
+    /// The relative offset of the first record with a misspelt condition or TTL.
+    pub misspelt_header_record: Option<u32>,
+    /// Whether a record has a condition that a retry of the batch could fail, and lacks
+    /// [`WRITER_CHECKS_HEADER`].
+    pub needs_idempotence: bool,
     /// Whether a value has a TTL.
     pub has_ttls: bool,
     /// The leading bytes of each key, or all of them if the key has a TTL. A whole key ends with an
@@ -139,8 +139,8 @@ impl BatchKeys {
     ) -> Result<(), BatchError> {
         self.key_changes.clear();
         self.conditions.clear();
-        self.misspelt_condition_record = None;
-        self.misspelt_ttl_record = None;
+        self.misspelt_header_record = None;
+        self.needs_idempotence = false;
         self.has_ttls = false;
         self.key_prefixes.clear();
         let count = u64::from(header.count.unsigned_abs().max(1));
@@ -158,13 +158,12 @@ impl BatchKeys {
                 fault,
             };
             ttl_ms.map_err(invalid)?;
+            let (mut does_writer_check, mut depends_on_log) = (false, false);
             let parse = |(name, value)| {
-                if resembles_ttl_header(name) && name != TTL_HEADER.as_bytes() {
-                    self.misspelt_ttl_record.get_or_insert(record);
+                if is_misspelt_header(name) {
+                    self.misspelt_header_record.get_or_insert(record);
                 }
-                if is_misspelt_condition(name) {
-                    self.misspelt_condition_record.get_or_insert(record);
-                }
+                does_writer_check |= name == WRITER_CHECKS_HEADER.as_bytes();
                 Condition::parse(name, value, |key| hasher.hash(key))
             };
             for condition in found.headers().filter_map(parse).take(limit + 1) {
@@ -174,8 +173,10 @@ impl BatchKeys {
                 {
                     return Err(invalid("it has a condition on its key, but no key"));
                 }
+                depends_on_log |= !matches!(condition, Condition::Part { .. });
                 self.conditions.push((record, condition));
             }
+            self.needs_idempotence |= depends_on_log && !does_writer_check;
             if self.len() > limit {
                 return Err(invalid(
                     "the batch has more than 262,144 keys and conditions. Send smaller batches",

@@ -4,8 +4,9 @@
 //! Only a leader gives the values deadlines, on the clock of its own leadership. The schedule is
 //! sorted, so finding the expired keys costs nothing for those that have not expired.
 
+use crate::ttl::{DeadlineQueue, InheritedAges, KeyAge, TtlRules};
 use quorate_raft::{Epoch, Offset};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// An upper bound of the memory for a key with a TTL apart from its bytes, with half-empty nodes in
@@ -24,6 +25,8 @@ pub(crate) struct ExpiringValue {
     pub ttl_ms: u32,
     /// The deadline, if the value lies in the scheduled range.
     deadline_ms: u64,
+    /// Whether the value has been renewed since it got its first deadline from this leader.
+    is_renewed: bool,
 }
 
 impl ExpiringValue {
@@ -32,6 +35,7 @@ impl ExpiringValue {
             key: key.into(),
             ttl_ms,
             deadline_ms: 0,
+            is_renewed: false,
         }
     }
 
@@ -51,7 +55,9 @@ pub(crate) struct ExpiringValues {
     schedule_epoch: Option<Epoch>,
     /// The offsets whose live values have deadlines.
     scheduled_offsets: Range<Offset>,
-    schedule: BTreeSet<(u64, Offset)>,
+    schedule: DeadlineQueue<Offset>,
+    /// The ages from earlier leaders, for the values that have no deadline yet.
+    inherited: InheritedAges,
 }
 
 impl ExpiringValues {
@@ -78,7 +84,8 @@ impl ExpiringValues {
     pub(super) fn insert(&mut self, offset: Offset, value: ExpiringValue) {
         self.live_memory_bytes += value.memory_bytes();
         if self.scheduled_offsets.contains(&offset) {
-            self.schedule.insert((value.deadline_ms, offset));
+            self.schedule
+                .insert(value.ttl_ms.into(), value.deadline_ms, offset);
         }
         self.live.insert(offset, value);
     }
@@ -87,7 +94,8 @@ impl ExpiringValues {
     pub(super) fn remove(&mut self, offset: Offset) -> Option<ExpiringValue> {
         let value = self.live.remove(&offset)?;
         self.live_memory_bytes -= value.memory_bytes();
-        self.schedule.remove(&(value.deadline_ms, offset));
+        self.schedule
+            .remove(value.ttl_ms.into(), value.deadline_ms, offset);
         Some(value)
     }
 
@@ -116,40 +124,74 @@ impl ExpiringValues {
         }
     }
 
-    /// Begins an empty schedule for the values from `start` on, unless `epoch` has one already.
-    /// `None` drops the schedule of a former leader.
-    pub(crate) fn use_schedule_of(&mut self, epoch: Option<Epoch>, start: Offset) {
-        if self.schedule_epoch != epoch {
-            self.schedule_epoch = epoch;
-            self.scheduled_offsets = start..start;
-            self.schedule.clear();
-        }
+    /// Returns the leadership to which the schedule belongs.
+    pub(crate) fn schedule_epoch(&self) -> Option<Epoch> {
+        self.schedule_epoch
     }
 
-    /// Gives some values below `committed` a TTL that starts at `start_ms`. Returns their number,
-    /// and whether more such values are left.
-    pub(crate) fn schedule_committed(&mut self, committed: Offset, start_ms: u64) -> (usize, bool) {
+    /// Begins an empty schedule for the values from `start` on. The epoch `None` only drops the
+    /// schedule of a former leader.
+    pub(crate) fn begin_schedule(
+        &mut self,
+        epoch: Option<Epoch>,
+        start: Offset,
+        inherited: InheritedAges,
+    ) {
+        self.schedule_epoch = epoch;
+        self.scheduled_offsets = start..start;
+        self.schedule = DeadlineQueue::default();
+        self.inherited = inherited;
+    }
+
+    /// Gives some values below `committed` what is left of their TTL, from `start_ms` on. Returns
+    /// their number, and whether more such values are left.
+    pub(crate) fn schedule_committed(
+        &mut self,
+        committed: Offset,
+        start_ms: u64,
+        rules: TtlRules,
+    ) -> (usize, bool) {
         let from = self.scheduled_offsets.end;
         let end = committed.max(from);
-        let count_before = self.schedule.len();
+        let mut count = 0;
         let mut values = self.live.range_mut(from..end);
         for (offset, value) in values.by_ref().take(SCHEDULED_PER_STEP_MAX) {
-            value.deadline_ms = start_ms + u64::from(value.ttl_ms);
-            self.schedule.insert((value.deadline_ms, *offset));
+            let (position, ttl_ms) = (offset.0.unsigned_abs(), value.ttl_ms.into());
+            value.deadline_ms = start_ms + self.inherited.time_left_ms(rules, position, ttl_ms);
+            value.is_renewed = false;
+            self.schedule.insert(ttl_ms, value.deadline_ms, *offset);
+            count += 1;
         }
         let first_left = values.next().map(|(offset, _)| *offset);
         self.scheduled_offsets.end = first_left.unwrap_or(end);
-        (self.schedule.len() - count_before, first_left.is_some())
+        (count, first_left.is_some())
     }
 
-    pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
-        self.schedule.first().map(|(deadline_ms, _)| *deadline_ms)
+    /// Returns the offset from which the values have no deadlines yet.
+    pub(crate) fn scheduled_end(&self) -> Offset {
+        self.scheduled_offsets.end
     }
 
-    /// Returns the keys that have expired at `clock_ms`, the most overdue first.
+    pub(crate) fn deadlines(&self) -> &DeadlineQueue<Offset> {
+        &self.schedule
+    }
+
+    /// Returns the keys that have expired at `clock_ms`, those with short TTLs first.
     pub(crate) fn expired_keys(&self, clock_ms: u64) -> impl Iterator<Item = &[u8]> {
-        let due = self.schedule.range(..=(clock_ms, Offset(i64::MAX)));
-        due.map(|(_, offset)| &*self.live[offset].key)
+        let due = self.schedule.expired(clock_ms);
+        due.map(|offset| &*self.live[&offset].key)
+    }
+
+    /// Returns the ages at `clock_ms` of the values from `from` on that have deadlines.
+    pub(crate) fn ages_from(&self, from: Offset, clock_ms: u64) -> impl Iterator<Item = KeyAge> {
+        let Range { start, end } = self.scheduled_offsets;
+        let values = self.live.range(from.clamp(start, end)..end);
+        values.map(move |(offset, value)| KeyAge {
+            position: offset.0.unsigned_abs(),
+            ttl_ms: value.ttl_ms.into(),
+            age_ms: (clock_ms + u64::from(value.ttl_ms)).saturating_sub(value.deadline_ms),
+            is_renewed: value.is_renewed,
+        })
     }
 
     /// Returns whether the value at `offset` has a TTL, and is live or may become so again.
@@ -165,14 +207,18 @@ impl ExpiringValues {
         (self.scheduled_offsets.contains(&offset)).then_some((value.ttl_ms.into(), left_ms))
     }
 
-    /// Restarts the TTL of the live value at `offset` at `start_ms`. A value without a deadline
-    /// needs nothing, because its TTL starts even later.
-    pub(crate) fn renew(&mut self, offset: Offset, start_ms: u64) {
-        if let Some(value) = self.live.get_mut(&offset)
-            && self.schedule.remove(&(value.deadline_ms, offset))
-        {
-            value.deadline_ms = start_ms + u64::from(value.ttl_ms);
-            self.schedule.insert((value.deadline_ms, offset));
+    /// Restarts the TTL of the live value at `offset` at `start_ms`, and returns that TTL. A value
+    /// without a deadline only loses its inherited age, because its TTL starts even later.
+    pub(crate) fn renew(&mut self, offset: Offset, start_ms: u64) -> Option<u64> {
+        let value = self.live.get_mut(&offset)?;
+        let ttl_ms = u64::from(value.ttl_ms);
+        if self.schedule.remove(ttl_ms, value.deadline_ms, offset) {
+            value.deadline_ms = start_ms + ttl_ms;
+            value.is_renewed = true;
+            self.schedule.insert(ttl_ms, value.deadline_ms, offset);
+        } else {
+            self.inherited.remove(offset.0.unsigned_abs());
         }
+        Some(ttl_ms)
     }
 }

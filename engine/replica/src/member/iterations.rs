@@ -89,7 +89,7 @@ impl Member {
         self.replica.is_replication_only
             && self.lifecycle_stage == Stage::Running
             && !self.service.needs_polling()
-            && !self.replica.has_uncommitted_expiries()
+            && !self.replica.is_expiry_waiting()
             && self.replica.raft().holders_version() == self.voter_table_version
     }
 }

@@ -22,12 +22,13 @@ use quorate_raft::{Offset, VoterChangeError};
 use quorate_storage::tail::NewBatch;
 use std::ops::RangeInclusive;
 
-const MISSPELT_CONDITION_MESSAGE: &str = "a header name resembles a condition, but is not a valid \
-                        one. Use quorate.if.offset, .absent, .other, .end or .part, or rename the \
-                        header";
+const MISSPELT_HEADER_MESSAGE: &str = "a header name resembles a condition or a TTL, but is not a \
+    valid one. Use quorate.if.offset, .absent, .other, .end, .part or quorate.ttl.ms, or rename \
+    the header";
 
-const MISSPELT_TTL_MESSAGE: &str = "a header name resembles that of a TTL. Use quorate.ttl.ms with \
-                                    a value in milliseconds, or rename the header";
+const SPLIT_WRITE_MESSAGE: &str = "the batch lacks a part of its quorate.if.part headers, so the \
+    producer has split the write. Raise linger.ms, batch.size and batch.num.messages, and flush \
+    after the last part";
 
 /// The reason why a validated batch was not appended.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +41,12 @@ pub(crate) enum AppendError {
     Failed(FailedCondition),
     #[error("{0}")]
     NotServed(&'static str),
+    #[error(
+        "conditions need an idempotent producer, because a retry could be refused although the \
+         write is stored. Set enable.idempotence=true. A writer that checks for that by itself \
+         can add the header quorate.writer.checks"
+    )]
+    NotIdempotent,
     #[error("this leader is still building its key index. Send the batch again")]
     NotReady,
     #[error(
@@ -142,15 +149,19 @@ impl Replica {
         hashed: Option<&BatchKeys>,
     ) -> Result<Produced, AppendError> {
         let batch = new.bytes();
-        self.check_room(batch)?;
+        if let Err(error) = self.check_room(batch)
+            && !self.is_exempt_rewrite(batch, hashed)
+        {
+            return Err(error.into());
+        }
         self.finish_bootstrap(now);
         let base = self.raft.log_end_offset();
         if let Some(keys) = hashed {
-            self.check_conditions(keys, info.count)?;
+            self.check_conditions(now, keys, info)?;
         } else if info.codec == Codec::None
             && (has_conditions || self.derived.key_indexer.index.is_some())
         {
-            self.check_uncompressed_conditions(batch, info.count)?;
+            self.check_uncompressed_conditions(now, batch, info)?;
         }
         let produced = self.append_produced(now, new, info);
         Ok(produced.inspect_err(|_| self.derived.key_indexer.on_truncate(base))?)
@@ -159,8 +170,9 @@ impl Replica {
     /// Hashes the keys of an uncompressed batch, and then works like [`Self::check_conditions`].
     fn check_uncompressed_conditions(
         &mut self,
+        now: Now,
         batch: &[u8],
-        count: i32,
+        info: &BatchInfo,
     ) -> Result<(), AppendError> {
         let header = BatchHeader::parse(batch)?;
         let hasher = self.derived.key_indexer.hasher;
@@ -171,25 +183,28 @@ impl Replica {
             &batch[BATCH_HEADER_BYTES..],
             Some(KEYS_AND_CONDITIONS_MAX),
         )?;
-        let checked = self.check_conditions(&keys, count);
+        let checked = self.check_conditions(now, &keys, info);
         self.derived.key_indexer.batch_keys_buffer = keys;
         checked
     }
 
-    /// Checks the conditions of a batch of `count` records that is about to be appended. On
+    /// Checks the conditions of a batch that is about to be appended. On
     /// success, also adds its keys to the key index if that is up to date.
-    fn check_conditions(&mut self, keys: &BatchKeys, count: i32) -> Result<(), AppendError> {
-        if let Some(record) = keys.misspelt_condition_record {
+    fn check_conditions(
+        &mut self,
+        now: Now,
+        keys: &BatchKeys,
+        info: &BatchInfo,
+    ) -> Result<(), AppendError> {
+        if let Some(record) = keys.misspelt_header_record {
             self.derived_state().ok_or(AppendError::NotReady)?;
             if self.supported_conditions() != ConditionSupport::Off {
-                let index = record.cast_signed();
-                let fault = MISSPELT_CONDITION_MESSAGE;
-                return Err(BatchError::Record { index, fault }.into());
+                return Err(invalid_record(record, MISSPELT_HEADER_MESSAGE));
             }
         }
         let is_indexed = self.up_to_date_key_index().is_some();
-        if keys.has_ttls || keys.misspelt_ttl_record.is_some() {
-            self.check_ttls_supported(keys, is_indexed)?;
+        if keys.has_ttls {
+            self.check_ttls_supported(is_indexed)?;
         }
         let needs = keys
             .conditions
@@ -205,10 +220,16 @@ impl Replica {
             if self.derived_state().is_none() || needed == ConditionSupport::On && !is_indexed {
                 return Err(AppendError::NotReady);
             }
+            check_parts(keys)?;
+            if keys.needs_idempotence && info.producer_id < 0 {
+                self.on_condition_without_idempotence(now)?;
+            }
         }
         let base = self.raft.log_end_offset();
         let max = self.condition_settings().live_keys_max;
-        let expiring_bytes_max = keys.has_ttls.then(|| self.expiring_memory_bytes_max());
+        let expiring_bytes_max = keys
+            .has_ttls
+            .then(|| self.condition_settings().expiring_memory_bytes_max());
         let data_end = self.derived.replay.state().data_end.min(base);
         // Offsets in the gap after a restore belong to lost records, so they must not match.
         let restored = self
@@ -219,8 +240,7 @@ impl Replica {
                 .min(info.id.offset)
                 .max(data_end)
         });
-        check_log_position_conditions(keys, data_end, known_from..=base)
-            .map_err(AppendError::Failed)?;
+        check_end_conditions(keys, data_end, known_from..=base).map_err(AppendError::Failed)?;
         let Some(index) = self
             .derived
             .key_indexer
@@ -243,25 +263,38 @@ impl Replica {
             assert!(index.truncate(base), "the last batch can be undone");
             return Err(AppendError::TooManyExpiringKeys(max));
         }
-        index.advance_indexed_end(Offset(base.0 + i64::from(count)));
+        index.advance_indexed_end(Offset(base.0 + i64::from(info.count)));
         Ok(())
     }
 
-    /// Checks that the log can honour the TTL headers of a batch. A misspelt one is an ordinary
-    /// header until expiry is switched on.
+    /// Refuses a condition of a producer without idempotence, unless the log is older than that
+    /// rule. Logs either case, because some clients show only the error's code.
     #[cold]
-    fn check_ttls_supported(&self, keys: &BatchKeys, is_indexed: bool) -> Result<(), AppendError> {
-        self.derived_state().ok_or(AppendError::NotReady)?;
-        if let Some(record) = keys
-            .misspelt_ttl_record
-            .filter(|_| self.expiry_start().is_some())
-        {
-            let index = record.cast_signed();
-            let fault = MISSPELT_TTL_MESSAGE;
-            return Err(BatchError::Record { index, fault }.into());
+    fn on_condition_without_idempotence(&mut self, now: Now) -> Result<(), AppendError> {
+        let is_refused = self.condition_settings().has_log_version_5;
+        if let Some(suppressed) = self.unchecked_writer_log_throttle.admit(now.instant) {
+            let reason = AppendError::NotIdempotent;
+            if is_refused {
+                tracing::warn!(suppressed, "refused a write: {reason}");
+            } else {
+                tracing::warn!(
+                    offset = %self.raft.log_end_offset(),
+                    suppressed,
+                    "log version 5 would refuse this write: {reason}"
+                );
+            }
         }
+        if is_refused {
+            return Err(AppendError::NotIdempotent);
+        }
+        Ok(())
+    }
+
+    /// Checks that the log can honour the TTL headers of a batch.
+    #[cold]
+    fn check_ttls_supported(&self, is_indexed: bool) -> Result<(), AppendError> {
+        self.derived_state().ok_or(AppendError::NotReady)?;
         match self.unsupported_expiry_message() {
-            _ if !keys.has_ttls => Ok(()),
             Some(text) => Err(AppendError::NotServed(text)),
             None if is_indexed && self.expiry_start().is_some() => Ok(()),
             None => Err(AppendError::NotReady),
@@ -292,32 +325,49 @@ impl Replica {
     }
 }
 
-/// Checks the `quorate.if.end` and `quorate.if.part` conditions. An expected end matches if it
-/// equals `data_end` or lies in `ends`.
-fn check_log_position_conditions(
+fn invalid_record(record: u32, fault: &'static str) -> AppendError {
+    let index = record.cast_signed();
+    BatchError::Record { index, fault }.into()
+}
+
+/// Checks that the batch has all parts of its atomic writes, in order. A missing part is no failed
+/// condition, because reading the keys again would not help its writer.
+fn check_parts(keys: &BatchKeys) -> Result<(), AppendError> {
+    // The record of the last part, and the part that must come next.
+    let mut open = None;
+    for &(record, condition) in &keys.conditions {
+        if let Condition::Part { number, count } = condition {
+            if (number, count) != open.map_or((1, count), |(_, next)| next) {
+                return Err(invalid_record(record, SPLIT_WRITE_MESSAGE));
+            }
+            open = (number < count).then(|| (record, (number + 1, count)));
+        }
+    }
+    open.map_or(Ok(()), |(record, _)| {
+        Err(invalid_record(record, SPLIT_WRITE_MESSAGE))
+    })
+}
+
+/// Checks the `quorate.if.end` conditions. An expected end matches if it equals `data_end` or lies
+/// in `ends`.
+fn check_end_conditions(
     keys: &BatchKeys,
     data_end: Offset,
     ends: RangeInclusive<Offset>,
 ) -> Result<(), FailedCondition> {
-    // The part that must come next, and the failure if it does not.
-    let mut open = None;
     for &(record, condition) in &keys.conditions {
-        let failed = |actual| FailedCondition::new(record, condition.name(), actual);
-        match condition {
-            // The earlier records of the batch count as data.
-            Condition::End(end) if record > 0 || end != data_end && !ends.contains(&end) => {
-                return Err(failed(Some(data_end)));
-            }
-            Condition::Part { number, count } => {
-                if (number, count) != open.map_or((1, count), |(next, _)| next) {
-                    return Err(failed(None));
-                }
-                open = (number < count).then(|| ((number + 1, count), failed(None)));
-            }
-            _ => {}
+        // The earlier records of the batch count as data.
+        if let Condition::End(end) = condition
+            && (record > 0 || end != data_end && !ends.contains(&end))
+        {
+            return Err(FailedCondition::new(
+                record,
+                condition.name(),
+                Some(data_end),
+            ));
         }
     }
-    open.map_or(Ok(()), |(_, failed)| Err(failed))
+    Ok(())
 }
 
 /// Checks a batch's key conditions, and adds it to `index` if they hold. Each record sees the

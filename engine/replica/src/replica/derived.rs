@@ -15,8 +15,8 @@ mod voter_details;
 use crate::now::Now;
 use keys::KeyIndexer;
 use policies::CleanupPolicyHistory;
-use quorate_format::BatchHeader;
-use quorate_raft::Offset;
+use quorate_format::{AgeRange, AgesRecord, BatchHeader};
+use quorate_raft::{Epoch, Offset};
 use quorate_storage::{DerivedState, LoggedSet, voters_in};
 pub(super) use replay::REPLAY_BYTES_PER_ITERATION;
 use replay::StateReplay;
@@ -27,6 +27,8 @@ pub(crate) struct LogDerivedState {
     pub voters: VoterDetails,
     pub cleanup_policies: CleanupPolicyHistory,
     pub key_indexer: KeyIndexer,
+    /// The ages of keys that this process has seen a leader hand over, with that leader's epoch.
+    pub handover: Option<(Epoch, Vec<AgeRange>)>,
 }
 
 impl LogDerivedState {
@@ -38,6 +40,7 @@ impl LogDerivedState {
             voters: VoterDetails::default(),
             cleanup_policies: CleanupPolicyHistory::default(),
             key_indexer: KeyIndexer::default(),
+            handover: None,
         }
     }
 
@@ -48,16 +51,24 @@ impl LogDerivedState {
     }
 
     pub(super) fn on_append(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
-        if header.is_control()
-            && let Some(set) = voters_in(batch)
-        {
-            self.note_set(&set);
+        if header.is_control() {
+            self.on_control_batch(header.epoch, batch);
         }
         self.replay.on_append(now, header, batch);
         self.key_indexer.on_append(header, batch);
     }
 
+    #[inline(never)]
+    fn on_control_batch(&mut self, epoch: Epoch, batch: &[u8]) {
+        if let Some(set) = voters_in(batch) {
+            self.note_set(&set);
+        } else if let Some(AgesRecord::Handover(ranges)) = AgesRecord::from_control_batch(batch) {
+            self.handover = (!ranges.is_empty()).then_some((epoch, ranges));
+        }
+    }
+
     pub(super) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
+        self.handover = None;
         self.cleanup_policies.on_truncate(end);
         self.key_indexer.on_truncate(end);
         self.replay.on_truncate(log_start, end);
@@ -73,6 +84,7 @@ impl LogDerivedState {
     ) {
         self.replay.reset_to_snapshot(now, end, state);
         self.key_indexer.clear();
+        self.handover = None;
         self.cleanup_policies = CleanupPolicyHistory::default();
         if let Some(set) = voters {
             self.note_set(set);

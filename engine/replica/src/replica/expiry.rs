@@ -1,9 +1,9 @@
 //! Deletes the keys whose TTL has passed, and renews keys.
 //!
 //! The leader deletes a key with an ordinary tombstone, so no other node needs a clock. A TTL
-//! begins when the leader first sees its record committed, by the clock of `commit_ages.rs`, and
-//! therefore again with each leader. A renewal changes only the deadline in the leader's memory.
-//! That is enough, because no later leader's clock can have started before a confirmed renewal.
+//! begins when the leader first sees its record committed, by the TTL clock of `commit_ages.rs`. A
+//! renewal changes only the deadline in the leader's memory. A later leader begins every TTL again,
+//! except for the ages that `ttl_ages.rs` passes on.
 //!
 //! Every decision needs the key index at the end of the log. A tombstone therefore never follows a
 //! later write of its key, and a renewal is refused once such a write or tombstone is appended.
@@ -11,6 +11,7 @@
 use super::Replica;
 use crate::key_index::KeyIndex;
 use crate::now::Now;
+use crate::ttl::InheritedAges;
 use quorate_format::{BatchBuilder, ConditionSupport, EXPIRY_OFF_MESSAGE, NewRecord};
 use quorate_raft::{Instant, Offset};
 use quorate_wire::renewal::{RenewalRefusal, RenewedKey};
@@ -19,10 +20,6 @@ use quorate_wire::renewal::{RenewalRefusal, RenewedKey};
 /// so a client's append waits for no more than that.
 const TOMBSTONES_PER_BATCH_MAX: usize = 512;
 const TOMBSTONE_BATCH_BYTES: usize = 64 << 10;
-
-/// The memory for keys with a TTL, for each key that `conditions.keys.max` allows, and at least.
-const MEMORY_BYTES_PER_ALLOWED_KEY: u64 = 64;
-const MEMORY_BYTES_MIN: u64 = 1 << 20;
 
 /// What this process has done as a leader, for monitoring.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,62 +62,69 @@ impl Replica {
         )
     }
 
-    pub(super) fn expiring_memory_bytes_max(&self) -> u64 {
-        let keys_max = self.condition_settings().live_keys_max.unsigned_abs();
-        MEMORY_BYTES_MIN.max(keys_max.saturating_mul(MEMORY_BYTES_PER_ALLOWED_KEY))
-    }
-
     /// Advances the clock, and returns its reading if this leader can decide about expiry now.
     fn expiry_clock_ms(&mut self, now: Instant) -> Option<u64> {
         let start = self.expiry_start()?;
         self.tick_commit_ages(now);
-        let (epoch, clock_ms) = self.commit_ages.reading().unzip();
-        let index = self.derived.key_indexer.index.as_mut()?;
-        index.expiring.use_schedule_of(epoch, start);
-        self.key_state(None).and(clock_ms)
+        let (epoch, clock_ms) = self.commit_ages.ttl_reading().unzip();
+        let is_ready = self.key_state(None).is_some() && self.age_records.trusts_saved_ages;
+        let index = self.derived.key_indexer.index.as_ref()?;
+        if index.expiring.schedule_epoch() != epoch {
+            let (epoch, inherited) = match epoch.filter(|_| is_ready) {
+                Some(epoch) => (Some(epoch), self.inherit_ages()),
+                None => (None, InheritedAges::default()),
+            };
+            let expiring = &mut self.checked_key_index().expiring;
+            expiring.begin_schedule(epoch, start, inherited);
+        }
+        clock_ms.filter(|_| is_ready)
     }
 
     /// Returns the key index after [`Self::expiry_clock_ms`] has found it up to date.
-    fn checked_key_index(&mut self) -> &mut KeyIndex {
+    pub(super) fn checked_key_index(&mut self) -> &mut KeyIndex {
         let index = self.derived.key_indexer.index.as_mut();
         index.expect("the clock was read with an index")
     }
 
-    /// Returns whether the next batch of tombstones waits for the commit of the previous one.
-    pub(crate) fn has_uncommitted_expiries(&self) -> bool {
-        self.expiry.uncommitted_end.is_some()
+    /// Returns whether a commit or a transfer may let [`Self::advance_expiry`] continue.
+    #[inline]
+    pub(crate) fn is_expiry_waiting(&self) -> bool {
+        self.expiry.uncommitted_end.is_some() || self.raft.is_handing_over()
     }
 
-    /// Starts the TTLs of newly committed values, and appends a batch of tombstones if keys have
-    /// expired and `may_delete` is set.
-    pub(crate) fn advance_expiry(&mut self, now: Now, may_delete: bool) {
+    /// Starts the TTLs of newly committed values, deletes the keys that have expired if
+    /// `may_delete` is set, and saves or hands over the ages of the others.
+    pub(crate) fn advance_expiry(&mut self, now: Now, may_delete: bool, is_stopping: bool) {
         self.expiry.next_step_at = None;
-        let clock_ms = self.expiry_clock_ms(now.instant).filter(|_| may_delete);
+        self.check_saved_ages(now);
+        let clock_ms = self.expiry_clock_ms(now.instant);
         let Some((clock_ms, committed)) = clock_ms.zip(self.raft.high_watermark()) else {
             self.expiry.uncommitted_end = None;
-            return;
+            return self.cancel_age_records();
         };
         self.expiry.uncommitted_end.take_if(|end| *end <= committed);
-        let start_ms = self.commit_ages.ttl_start_ms();
+        let (start_ms, rules) = (self.commit_ages.ttl_start_ms(), self.ttl_rules);
         let expiring = &mut self.checked_key_index().expiring;
-        let (scheduled_count, has_more) = expiring.schedule_committed(committed, start_ms);
+        let (scheduled_count, has_more) = expiring.schedule_committed(committed, start_ms, rules);
         if scheduled_count > 0 {
             self.commit_ages.on_ttl_started();
         }
-        if !self.has_uncommitted_expiries() {
+        if self.expiry.uncommitted_end.is_none() && may_delete {
             self.append_tombstones(now, clock_ms);
         }
-        self.expiry.next_step_at = if has_more {
+        let age_step_ms = self.advance_age_records(now, clock_ms, is_stopping);
+        self.expiry.next_step_at = if has_more || age_step_ms == Some(clock_ms) {
             Some(now.instant)
         } else {
-            let deadline_ms = self.checked_key_index().expiring.next_deadline_ms();
-            deadline_ms.and_then(|ms| self.commit_ages.time_of_reading(ms))
+            let deadlines = self.checked_key_index().expiring.deadlines();
+            let next_ms = deadlines.next_deadline_ms().into_iter().chain(age_step_ms);
+            (next_ms.min()).and_then(|ms| self.commit_ages.time_of_ttl_reading(ms))
         };
     }
 
     fn append_tombstones(&mut self, now: Now, clock_ms: u64) {
         let expiring = &self.checked_key_index().expiring;
-        if expiring.next_deadline_ms().is_none_or(|ms| ms > clock_ms) {
+        if expiring.expired_keys(clock_ms).next().is_none() {
             return;
         }
         let mut builder = BatchBuilder::produced();
@@ -147,15 +151,18 @@ impl Replica {
     }
 
     /// Restarts the TTLs of `keys`. Returns `None` if this leader is not ready to decide. The
-    /// result holds only after a confirmation round that begins later.
+    /// result holds only after a confirmation round that begins later, and after the commit of
+    /// [`Self::ages_record_end`].
     pub(crate) fn renew_keys(&mut self, now: Now, keys: &[RenewedKey]) -> Option<RefusedRenewals> {
         let clock_ms = self.expiry_clock_ms(now.instant)?;
         let expiry_start = self.expiry_start()?;
         self.commit_ages.on_ttl_started();
         let start_ms = self.commit_ages.ttl_start_ms();
         let hasher = self.derived.key_indexer.hasher;
+        let rules = self.ttl_rules;
         let index = self.checked_key_index();
         let mut refused = Vec::new();
+        let mut long_lived = Vec::new();
         for (position, &RenewedKey { ref key, offset }) in (0..).zip(keys) {
             if index.get(hasher.hash(key)) != Some(offset) {
                 refused.push((position, RenewalRefusal::Replaced));
@@ -163,9 +170,14 @@ impl Replica {
                 refused.push((position, RenewalRefusal::NoTtl));
             } else if let Some((_, 0)) = index.expiring.ttl_and_time_left_ms(offset, clock_ms) {
                 refused.push((position, RenewalRefusal::Expired));
-            } else {
-                index.expiring.renew(offset, start_ms);
+            } else if let Some(ttl_ms) = index.expiring.renew(offset, start_ms)
+                && rules.is_long(ttl_ms)
+            {
+                long_lived.push(offset.0.unsigned_abs());
             }
+        }
+        if !self.void_ages(now, long_lived) {
+            return None;
         }
         self.expiry.counts.renewals += (keys.len() - refused.len()) as u64;
         self.expiry.counts.refused_renewals += refused.len() as u64;

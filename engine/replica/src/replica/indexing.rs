@@ -46,6 +46,12 @@ pub struct KeyIndexStats {
     pub is_behind_leader: bool,
     /// The number of keys that have a TTL.
     pub expiring_key_count: usize,
+    /// The memory that those keys take.
+    pub expiring_bytes: u64,
+    /// The limit of that memory.
+    pub expiring_bytes_max: u64,
+    /// The number of overwritten or deleted values that the index has seen.
+    pub overwritten_value_count: u64,
     /// The expiries and renewals that this process has handled.
     pub expiry_counts: ExpiryCounts,
 }
@@ -125,6 +131,9 @@ impl Replica {
             build_percent: self.index_build.map(|_| self.key_index_percent(index)),
             is_behind_leader: self.raft.lacks_key_index_that_leader_has(),
             expiring_key_count: index.expiring.len(),
+            expiring_bytes: index.expiring.memory_bytes() as u64,
+            expiring_bytes_max: self.condition_settings().expiring_memory_bytes_max(),
+            overwritten_value_count: index.overwritten_value_count,
             expiry_counts: self.expiry.counts,
         })
     }

@@ -1,5 +1,6 @@
 //! The settings and recovered log from which a replica is created.
 
+use crate::ttl::TtlRules;
 use crate::work::snapshot_tasks::WholeSnapshot;
 use quorate_format::ConditionSettings;
 use quorate_raft::Offset;
@@ -35,6 +36,8 @@ pub struct ReplicaOptions {
     /// The secret with which keys are hashed, unless a saved index has one. `None` picks a random
     /// secret, which a reproducible run must avoid.
     pub key_hash_secret: Option<(u64, u64)>,
+    /// The limit between short and long TTLs.
+    pub ttl_rules: TtlRules,
 }
 
 impl Default for ReplicaOptions {
@@ -52,6 +55,7 @@ impl Default for ReplicaOptions {
             has_voters_of_this_release: false,
             key_index_save_bytes_min: None,
             key_hash_secret: None,
+            ttl_rules: TtlRules::default(),
         }
     }
 }

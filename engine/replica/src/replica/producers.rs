@@ -5,7 +5,7 @@
 use super::Replica;
 use crate::now::Now;
 use quorate_format::BatchInfo;
-use quorate_raft::{ErrorCode, LeaderInfo, Offset};
+use quorate_raft::{Appended, ErrorCode, LeaderInfo, Offset};
 use quorate_storage::tail::NewBatch;
 use quorate_storage::{ProducerBatch, SequenceCheck, SequenceError};
 use std::ops::Range;
@@ -130,19 +130,29 @@ impl Replica {
             .raft
             .append(now.instant, count)
             .map_err(|refused| refused.leader)?;
-        let base_offset = appended.base_offset;
-        let epoch = appended.epoch;
+        Ok(self.append_at(now, batch.into(), appended, count))
+    }
+
+    /// Appends a batch of `count` records, to which the Raft core has just assigned offsets.
+    #[inline]
+    pub(super) fn append_at(
+        &mut self,
+        now: Now,
+        batch: NewBatch<'_>,
+        Appended { base_offset, epoch }: Appended,
+        count: u32,
+    ) -> Range<Offset> {
         let end_offset = Offset(base_offset.0 + i64::from(count));
         let bytes = self
             .log_tail
-            .assign_offset_and_epoch(batch.into(), base_offset, epoch);
+            .assign_offset_and_epoch(batch, base_offset, epoch);
         self.append(now, bytes);
         assert_eq!(
             self.log_tail.end_offset(),
             end_offset,
             "the batch has {count} offsets"
         );
-        Ok(base_offset..end_offset)
+        base_offset..end_offset
     }
 
     /// Checks a batch's sequence numbers. Returns its location if it is a duplicate, or `None` if

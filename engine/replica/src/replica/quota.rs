@@ -6,15 +6,21 @@
 //! Only the leader enforces the quota, and only on client appends, so it never blocks the leader's
 //! own records or replication. Tombstones get an extra allowance, because they are the only way to
 //! shrink a compacted log or release a lock.
+//!
+//! A compacted log with expiry has a second allowance, below that of tombstones, for writing keys
+//! with a TTL again. Live keys can then stay while the dead ones expire and free the quota.
 
 use super::Replica;
-use quorate_format::{Cleanup, ConditionSupport, Decompressor};
-use quorate_raft::Offset;
+use crate::key_index::batch_keys::{BatchKeys, KeyChange};
+use quorate_format::{
+    BATCH_HEADER_BYTES, BatchHeader, Cleanup, Codec, ConditionSupport, Decompressor,
+};
+use quorate_raft::{Mutant, Offset};
 use quorate_storage::SnapshotInfo;
 
-/// Allowance for tombstones on top of 110 % of the quota. It covers the last accepted batch, which
-/// may have overshot the quota by this much.
-const TOMBSTONE_ALLOWANCE_BYTES: u64 = 1024 * 1024;
+/// The size of an allowance on top of a tenth of the quota. It covers the last accepted batch, which
+/// may have overshot the previous limit by this much.
+const ALLOWANCE_BYTES_MIN: u64 = 1024 * 1024;
 
 /// Amount of unflushed data at which even tombstones are rejected on a full disk.
 const FULL_DISK_UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
@@ -44,6 +50,19 @@ pub enum QuotaLevel {
     UsedUp,
 }
 
+impl QuotaLevel {
+    /// Returns how close `used` is to `max`, if there is such a limit.
+    #[must_use]
+    pub fn of(used: u64, max: Option<u64>) -> Self {
+        let is_near = |max| u128::from(used) * 100 >= u128::from(max) * u128::from(ALARM_PERCENT);
+        match max {
+            Some(max) if used >= max => Self::UsedUp,
+            Some(max) if is_near(max) => Self::Alarm,
+            _ => Self::Ample,
+        }
+    }
+}
+
 /// The size of the log and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogSize {
@@ -58,11 +77,7 @@ impl LogSize {
     /// Returns how close the log is to its quota.
     #[must_use]
     pub fn level(&self) -> QuotaLevel {
-        match self.max {
-            Some(max) if self.bytes >= max => QuotaLevel::UsedUp,
-            Some(_) if self.percent() >= ALARM_PERCENT => QuotaLevel::Alarm,
-            _ => QuotaLevel::Ample,
-        }
+        QuotaLevel::of(self.bytes, self.max)
     }
 
     /// Returns the percentage of the quota in use, or 0 if there is no quota.
@@ -136,19 +151,63 @@ impl Replica {
         (self.log_bytes_max).filter(|_| self.log_size().level() == QuotaLevel::UsedUp)
     }
 
+    /// Returns whether the log is below its quota plus `count` allowances.
+    fn is_within_allowances(&self, count: u64) -> bool {
+        // Ignore batches covered by the snapshot, since only further appends can roll and remove
+        // their segment.
+        let since = self.data_bytes_from_offset(self.first_offset_after_snapshot());
+        let limit = |max: u64| max.saturating_add(count * (max / 10 + ALLOWANCE_BYTES_MIN));
+        (self.log_bytes_max).is_none_or(|max| self.snapshot_bytes() + since < limit(max))
+    }
+
+    fn has_allowance_for_rewrites(&self) -> bool {
+        self.cleanup_policy().cleanup == Cleanup::Compact
+            && self.expiry_start().is_some()
+            && !self.raft.has_planted_bug(Mutant::QuotaStopsTtls)
+    }
+
+    /// Returns whether keys with a TTL may be written again although the quota is used up.
+    pub(super) fn has_room_for_rewrites(&self) -> bool {
+        self.has_allowance_for_rewrites() && self.is_within_allowances(1)
+    }
+
+    /// Returns whether `batch` may be appended despite a full quota, because each of its records
+    /// deletes a key or replaces a value that has a TTL. `hashed` has the keys of a compressed batch.
+    #[cold]
+    pub(super) fn is_exempt_rewrite(&self, batch: &[u8], hashed: Option<&BatchKeys>) -> bool {
+        let has_room = self.has_room_for_rewrites()
+            && !self.lacks_disk_space()
+            && batch.len() as u64 <= ALLOWANCE_BYTES_MIN;
+        let index = self.up_to_date_key_index().filter(|_| has_room);
+        let (Some(index), Ok(header)) = (index, BatchHeader::parse(batch)) else {
+            return false;
+        };
+        let mut parsed = BatchKeys::default();
+        if header.codec() == Codec::None {
+            let (hasher, plain) = (
+                self.derived.key_indexer.hasher,
+                &batch[BATCH_HEADER_BYTES..],
+            );
+            // A malformed record leaves too few keys.
+            let _ = parsed.parse_records(hasher, &header, plain, None);
+        }
+        let changes = &hashed.unwrap_or(&parsed).key_changes;
+        let is_exempt = |change: &KeyChange| {
+            let has_ttl = |offset| index.expiring.contains(offset);
+            !change.has_value || index.get(change.key).is_some_and(has_ttl)
+        };
+        changes.len() == header.count.unsigned_abs() as usize && changes.iter().all(is_exempt)
+    }
+
     /// Returns whether `batch` consists of tombstones that may be appended despite a full disk or
     /// quota.
     pub(super) fn is_exempt_tombstone_batch(&self, batch: &[u8]) -> bool {
         let is_stuck =
             self.is_disk_full() && self.unflushed_bytes() >= FULL_DISK_UNFLUSHED_BYTES_MAX;
-        // Ignore batches covered by the snapshot, since only further appends can roll and remove
-        // their segment.
-        let since = self.data_bytes_from_offset(self.first_offset_after_snapshot());
-        let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONE_ALLOWANCE_BYTES);
-        let needed = self.snapshot_bytes() + since;
+        let allowances = 1 + u64::from(self.has_allowance_for_rewrites());
         (self.cleanup_policy().cleanup == Cleanup::Compact
             || self.supported_conditions() == ConditionSupport::On)
-            && self.log_bytes_max.is_none_or(|max| needed < limit(max))
+            && self.is_within_allowances(allowances)
             && !is_stuck
             && has_only_tombstones(batch)
     }

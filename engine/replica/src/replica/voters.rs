@@ -4,8 +4,8 @@ use super::{Replica, batches_end_offset};
 use crate::now::Now;
 use quorate_format::{CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_raft::{
-    Endpoint, Epoch, LOG_VERSION_EXPIRY, NodeId, Offset, Reassignment, ReplicaKey, Voter,
-    VoterChange, VoterChangeError, VoterSet, VotersRecord,
+    Endpoint, Epoch, LOG_VERSION_EXPIRY, LOG_VERSION_SAVED_AGES, NodeId, Offset, Reassignment,
+    ReplicaKey, Voter, VoterChange, VoterChangeError, VoterSet, VotersRecord,
 };
 use quorate_storage::{DerivedState, LoggedSet};
 
@@ -242,11 +242,12 @@ impl Replica {
 
     fn append_initial_condition_config(&mut self, now: Now) {
         if let Some(mut settings) = self.initial_condition_settings {
-            if !self.has_voters_of_this_release
-                && !self.raft.can_all_voters_read(LOG_VERSION_EXPIRY)
-            {
-                settings.expiry_start = None;
-            }
+            let is_readable =
+                |version| self.has_voters_of_this_release || self.raft.can_all_voters_read(version);
+            settings.has_log_version_5 &= is_readable(LOG_VERSION_SAVED_AGES);
+            settings
+                .expiry_start
+                .take_if(|_| !is_readable(LOG_VERSION_EXPIRY));
             let _ = self.append_condition_settings(now, settings);
         }
     }

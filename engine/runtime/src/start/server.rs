@@ -269,7 +269,7 @@ impl Node {
                 opened.log.log_end.0 > 0,
             )
             .map_err(security_error(config))?;
-        watch_limits(config, self.indexed_keys_max(derived.condition_settings));
+        watch_limits(config, self.key_index_settings(derived.condition_settings));
         if self.can_auto_format() {
             directory::write_offline_config(config);
         }

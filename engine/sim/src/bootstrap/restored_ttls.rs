@@ -36,7 +36,7 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
         });
         builder.build()
     });
-    let backup = backup_file(Some(settings), batches);
+    let backup = backup_file(Some(settings), None, batches);
     let mut site = BootstrapSim::new(random_restore_scenario(scenario, rng), rng, trace);
     let is_gone = |site: &BootstrapSim<'_>, key: &[u8]| {
         let mut running = site.hosts.iter().flat_map(|host| &host.node.running_state);

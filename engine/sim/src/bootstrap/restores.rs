@@ -11,7 +11,7 @@ use crate::world::queue::{MS, S};
 use crate::world::setup::{
     NodeConfig, build_voters_record, empty_disk, initial_voters, log_dir, voter_ids,
 };
-use quorate_format::{BatchHeader, ConditionSettings, LoggedVoters, stamp};
+use quorate_format::{BatchHeader, CleanupPolicy, ConditionSettings, LoggedVoters, stamp};
 use quorate_raft::{
     Epoch, Offset, OffsetAndEpoch, RestoreGapState, Role, ms_until_clock_passes_epoch,
 };
@@ -71,19 +71,24 @@ fn random_backup_file(rng: &mut Rng) -> Vec<u8> {
     let mut batches = Batches::new(rng.fork());
     backup_file(
         None,
+        None,
         (0..rng.below(5)).map(|_| batches.next(0, 0).batch.to_vec()),
     )
 }
 
 pub(super) fn backup_file(
     settings: Option<ConditionSettings>,
+    policy: Option<CleanupPolicy>,
     batches: impl IntoIterator<Item = Vec<u8>>,
 ) -> Vec<u8> {
     let disk = disk_for_backup();
     let path = Path::new(BACKUP_PATH);
     let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
     state.condition_settings = settings;
-    let voters = LoggedVoters::default();
+    let voters = LoggedVoters {
+        policy,
+        ..LoggedVoters::default()
+    };
     let mut end = Offset(0);
     let begun =
         Backup::begin_with_state(&disk, path, end, "simulated", voters, (state, None), 0, 0);

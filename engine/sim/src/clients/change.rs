@@ -33,14 +33,17 @@ pub(crate) enum OperatorChange {
         compacts: bool,
     },
     /// Lets keys expire.
-    Expiry,
+    Expiry {
+        /// Whether the log also switches to version 5.
+        saves_ages: bool,
+    },
 }
 
 impl OperatorChange {
     pub(crate) fn changes_voters(&self) -> bool {
         !matches!(
             self,
-            Self::Policy(_) | Self::Conditions { .. } | Self::Expiry
+            Self::Policy(_) | Self::Conditions { .. } | Self::Expiry { .. }
         )
     }
 
@@ -83,7 +86,10 @@ impl OperatorChange {
                     (policy.cleanup == Cleanup::Delete).then(|| ("conditions", "off".to_owned()));
                 alter_configs_request(policy.settings().into_iter().chain(off))
             }
-            Self::Expiry => alter_configs_request([("expiry", "on".to_owned())].into_iter()),
+            Self::Expiry { saves_ages } => {
+                let version = saves_ages.then(|| ("log.version", "5".to_owned()));
+                alter_configs_request([("expiry", "on".to_owned())].into_iter().chain(version))
+            }
             Self::Conditions { compacts } => {
                 let policy = compacts.then(|| ("cleanup.policy", "compact".to_owned()));
                 alter_configs_request([("conditions", "on".to_owned())].into_iter().chain(policy))

@@ -23,7 +23,7 @@ use crate::world::service::{FETCH_VERSION, fetch_request};
 use crate::world::setup::{TOPIC, TOPIC_ID, client_request_origin, node_index_to_id};
 use crate::world::{Event, World};
 use bytes::Bytes;
-use quorate_format::{BatchBuilder, Condition, NewRecord, TTL_HEADER};
+use quorate_format::{BatchBuilder, Condition, NewRecord, TTL_HEADER, WRITER_CHECKS_HEADER};
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_wire::fetch::{FetchPartitionResponse, ReadOptions};
 use quorate_wire::renewal::{RenewalBatch, RenewalRequest, RenewalResponse, RenewedKey};
@@ -46,10 +46,13 @@ pub(crate) const LAST_EXPIRY_DURATION_MAX: Nanos = 2 * (TTL_MS_MAX * MS + EXPIRY
 impl World {
     /// Starts the workers in three quarters of the runs with Kafka clients.
     pub(crate) fn start_workers(&mut self) {
-        // Only one planted bug concerns the workers.
+        // Only two planted bugs concern the workers.
         let mutant = self.scenario.mutant;
-        let is_usual =
-            self.holds_write_groups() && matches!(mutant, None | Some(Mutant::DeposedLeaderRenews));
+        let is_usual = self.holds_write_groups()
+            && matches!(
+                mutant,
+                None | Some(Mutant::DeposedLeaderRenews | Mutant::VoidedAgeUsed)
+            );
         let rng = &mut self.fleet.rng;
         if !is_usual || self.application.is_some() || rng.chance(250) {
             return;
@@ -97,7 +100,8 @@ impl World {
                 && running.member.replica.key_index_stats().is_some()
         });
         if may_ask && self.fleet.rng.chance(200) {
-            self.send_operator_request(OperatorChange::Expiry);
+            let saves_ages = self.fleet.rng.chance(750);
+            self.send_operator_request(OperatorChange::Expiry { saves_ages });
         }
     }
 
@@ -246,7 +250,7 @@ impl World {
             let ttl = lifetime.filter(|lifetime| lifetime.has_header);
             let ttl = ttl.map(|lifetime| lifetime.ttl_ms.to_string());
             // The id makes even a tombstone unique.
-            let mut headers = vec![("id", Some(&id[..]))];
+            let mut headers = vec![("id", Some(&id[..])), (WRITER_CHECKS_HEADER, None)];
             headers.extend(condition.iter().map(|(name, text)| (*name, Some(&**text))));
             headers.extend(ttl.iter().map(|text| (TTL_HEADER, Some(text.as_bytes()))));
             builder.push(NewRecord {

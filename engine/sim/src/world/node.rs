@@ -589,6 +589,8 @@ impl Node {
                 .is_full_run()
                 .then_some(scenario.snapshot_interval / 2),
             key_hash_secret: Some((seed, !seed)),
+            ttl_rules: scenario.ttl_rules,
+            log_bytes_max: scenario.log_bytes_max,
             ..ReplicaOptions::default()
         };
         let mut replica = Replica::start(raft, outputs, stored, options, now);

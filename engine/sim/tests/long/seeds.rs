@@ -146,13 +146,16 @@ const RARE: [Mutant; 6] = [
 ];
 
 /// The mutants that have a test of their own.
-const TESTED_SEPARATELY: [Mutant; 6] = [
+const TESTED_SEPARATELY: [Mutant; 9] = [
     Mutant::HoldNeverEnds,
     Mutant::StaleKeyIndexTrusted,
     Mutant::CandidateImpatient,
     Mutant::LeaderFlaps,
     Mutant::ReplicaServesUncommitted,
     Mutant::DeposedLeaderRenews,
+    Mutant::VoidedAgeUsed,
+    Mutant::AgesRestart,
+    Mutant::QuotaStopsTtls,
 ];
 
 /// A mutant, the fault that exposes it, and a predicate for the expected violation.
@@ -339,6 +342,16 @@ fn mutant_that_renews_on_a_deposed_leader_is_detected_by_a_worker() {
     let found = (0..10).find_map(|seed| Some((seed, violation(seed, mutant)?)));
     let (seed, found) = found.expect("the mutant was not found");
     let is_expected = matches!(&found, Violation::State(what) if what.contains("renew"));
+    assert!(is_expected, "seed {seed}: {found}");
+    assert_eq!(violation(seed, None), None, "seed {seed}");
+}
+
+#[test]
+fn mutant_that_uses_a_voided_age_is_detected_as_an_early_expiry() {
+    let mutant = Some(Mutant::VoidedAgeUsed);
+    let found = (0..40).find_map(|seed| Some((seed, violation(seed, mutant)?)));
+    let (seed, found) = found.expect("the mutant was not found");
+    let is_expected = matches!(&found, Violation::State(what) if what.contains("TTL of"));
     assert!(is_expected, "seed {seed}: {found}");
     assert_eq!(violation(seed, None), None, "seed {seed}");
 }

@@ -22,6 +22,7 @@
 //! only in a log that has had settings for conditions:
 //!        uint8 255, and the settings as in `format/condition_settings.rs`
 //!        uint32 refusals; of each: int64 offset of its record, and as in `format/refusal.rs`
+//!        only with log version 5: the saved ages, as in `format/ttl_ages.rs`
 //! only in the log of a state machine: uint8 254, and its record as in `format/machine.rs`
 //! int64  end of the last data record (exclusive)
 //! uint64 bytes of all records of groups
@@ -38,6 +39,7 @@ use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::LatestRefusedBatches;
+use crate::log::saved_ages::SavedAges;
 use bytes::{Buf, BufMut};
 use quorate_format::StateMachineRecord;
 use quorate_format::{
@@ -116,6 +118,9 @@ impl DerivedState {
             second.put_u8(CONDITIONS_SECTION_TAG);
             settings.encode_into(&mut second);
             self.refused_batches.encode(&mut second);
+            if settings.has_log_version_5 {
+                second.extend(self.saved_ages.to_record().encode());
+            }
         }
         if let Some(machine) = &self.state_machine {
             second.put_u8(StateMachineRecord::SECTION_TAG);
@@ -128,12 +133,11 @@ impl DerivedState {
     }
 
     /// Serializes the state for a snapshot, keeping only as many of the most recently active
-    /// producers as fit. Each stored batch rejection takes the space of one producer.
+    /// producers as fit. Each stored batch rejection takes the space of one producer, and so do
+    /// four ranges of saved ages.
     pub(crate) fn encode_for_snapshot(&self, end: Offset) -> Vec<u8> {
-        self.encode_with_newest_producers(
-            end,
-            SNAPSHOT_PRODUCERS_MAX - self.refused_batches.count(),
-        )
+        let taken = self.refused_batches.count() + self.saved_ages.table.range_count() / 4;
+        self.encode_with_newest_producers(end, SNAPSHOT_PRODUCERS_MAX - taken)
     }
 
     /// Serializes, for a backup, the parts of the state that any reader of the log may see.
@@ -192,8 +196,12 @@ impl DerivedState {
             }
             if let Some(after) = rest.strip_prefix(&[CONDITIONS_SECTION_TAG]) {
                 rest = after;
-                states.condition_settings = Some(ConditionSettings::decode_from(&mut rest)?);
+                let settings = ConditionSettings::decode_from(&mut rest)?;
+                states.condition_settings = Some(settings);
                 states.refused_batches = LatestRefusedBatches::decode(&mut rest)?;
+                if settings.has_log_version_5 {
+                    states.saved_ages = SavedAges::decode_from(&mut rest)?;
+                }
             }
             if let Some(after) = rest.strip_prefix(&[StateMachineRecord::SECTION_TAG]) {
                 rest = after;

@@ -58,7 +58,8 @@ async function write(kafka, topic) {
       producers[writer] = kafka.producer(once);
       await producers[writer].connect();
     }
-    const messages = [{ key, value, partition: 0, headers: { [header]: argument } }];
+    const checks = once.idempotent ? {} : { "quorate.writer.checks": "" };
+    const messages = [{ key, value, partition: 0, headers: { [header]: argument, ...checks } }];
     producers[writer].send({ topic, messages }).then(
       ([{ baseOffset }]) => console.log(`${value} acked ${baseOffset}`),
       (error) => console.log(`${value} failed ${error.name} ${error.type}`),

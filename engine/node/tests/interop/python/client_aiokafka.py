@@ -73,6 +73,8 @@ async def write(bootstrap, topic, idempotent):
             producers[writer] = AIOKafkaProducer(**settings)
             await producers[writer].start()
         headers = [(header, argument.encode())]
+        if not idempotent:
+            headers.append(("quorate.writer.checks", b""))
         sent = await producers[writer].send(topic, value.encode(), key.encode(), 0, headers=headers)
         sent.add_done_callback(lambda sent, value=value: delivered(value, sent))
 

@@ -80,6 +80,8 @@ def write(bootstrap, topic, idempotent):
     producers = defaultdict(connect)
     for writer, key, value, header, argument in map(str.split, sys.stdin):
         headers = {header: argument}
+        if not idempotent:
+            headers["quorate.writer.checks"] = ""
         producers[writer].produce(topic, value, key, 0, headers=headers, on_delivery=delivered)
 
 

@@ -1,5 +1,7 @@
 //! Tests when a sole voter deletes keys with a TTL, and which renewals it accepts.
 
+mod saved_ages;
+
 use super::*;
 use quorate_format::{
     ConditionSettings, ConditionSupport, EXPIRY_OFF_MESSAGE, TTL_HEADER, records,
@@ -270,6 +272,26 @@ fn many_expiries_take_few_batches() {
 }
 
 #[test]
+fn short_ttl_does_not_wait_for_a_mass_expiry() {
+    let mut leader = Expiring::new();
+    let keys = Vec::from_iter((0..2_000).map(|number| format!("{number:04}")));
+    leader.put_with(&keys, &[(TTL_HEADER, "1000")]);
+    leader.run_for(TTL_MS - 50);
+    leader.put_with(&["worker"], &[(TTL_HEADER, "100")]);
+    // Each batch of tombstones takes 200 ms to commit.
+    leader.is_disk_stuck = true;
+    while leader.deleted().len() <= keys.len() {
+        leader.run_for(200);
+        leader.harness.report_flush();
+    }
+    assert!(
+        leader.deletions[..2]
+            .concat()
+            .contains(&"worker".to_owned())
+    );
+}
+
+#[test]
 fn ttl_leaves_out_a_pause_of_the_leader_and_a_stuck_disk() {
     let pause = |leader: &mut Expiring| {
         leader.harness.now.instant = leader.harness.now.instant.plus_ms(60_000);
@@ -303,7 +325,7 @@ fn ttl_is_refused_before_the_switch_and_a_stored_header_never_takes_effect() {
     leader.send_renewal(&[]);
     assert_eq!(leader.error(), off);
     leader.put_with(&["misspelt"], &[("quorate.ttl", "1000")]);
-    assert_eq!(leader.error().0, ErrorCode::NONE);
+    assert_eq!(leader.error().0, ErrorCode::INVALID_RECORD);
 
     // A log of release 0.7.0 may have the header, which its leader has stored unchecked.
     let old = leader.harness.appended;

@@ -28,6 +28,7 @@ impl RaftLoop {
             );
         }
         if let Some(version) = write.log_version {
+            let version = quorate_raft::log_version_number(version);
             tracing::info!("storing log version {version}, which older releases cannot open");
         }
         writer.write(write);

@@ -27,6 +27,16 @@ const NON_PRODUCE_REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// 10 ms.
 const KEY_INDEX_SAVE_BYTES_MIN: u64 = 4 << 20;
 
+/// Returns the settings of a new quorum of `quorate start` or `quorate dev`.
+fn initial_condition_settings() -> ConditionSettings {
+    ConditionSettings {
+        support_level: ConditionSupport::On,
+        expiry_start: Some(quorate_raft::Offset(0)),
+        has_log_version_5: true,
+        ..ConditionSettings::default()
+    }
+}
+
 impl Node {
     pub(super) fn connection_limits(
         &self,
@@ -80,28 +90,23 @@ impl Node {
             snapshot_interval_bytes: config.snapshot_interval_bytes,
             log_bytes_max: config.log_bytes_max,
             catch_up_bytes_per_s: config.catch_up_bytes_per_s,
-            initial_condition_settings: serves_conditions.then(|| ConditionSettings {
-                support_level: ConditionSupport::On,
-                expiry_start: Some(quorate_raft::Offset(0)),
-                ..ConditionSettings::default()
-            }),
+            initial_condition_settings: serves_conditions.then(initial_condition_settings),
             // A majority elects the first leader of `quorate dev`, which runs all voters itself.
             has_voters_of_this_release: self.start_mode == Purpose::Trial,
             key_index_save_bytes_min: Some(KEY_INDEX_SAVE_BYTES_MIN.min(config.segment_bytes)),
-            key_hash_secret: None,
+            ..ReplicaOptions::default()
         })
     }
 
-    /// Returns how many keys the key index may hold, given the log's settings for conditions.
-    pub(super) fn indexed_keys_max(&self, logged: Option<ConditionSettings>) -> u64 {
-        let has_index = logged.map_or(self.start_mode != Purpose::Production, |settings| {
-            settings.support_level == ConditionSupport::On
-        });
-        if has_index && self.state_machine_channels.is_none() {
-            logged.unwrap_or_default().live_keys_max.unsigned_abs()
-        } else {
-            0
-        }
+    /// Returns the settings that limit the key index, given those in the log, if there is an index.
+    pub(super) fn key_index_settings(
+        &self,
+        logged: Option<ConditionSettings>,
+    ) -> Option<ConditionSettings> {
+        let initial = (self.start_mode != Purpose::Production).then(initial_condition_settings);
+        let settings = logged.or(initial)?;
+        let has_index = settings.support_level == ConditionSupport::On;
+        (has_index && self.state_machine_channels.is_none()).then_some(settings)
     }
 
     /// Returns a problem if peers cannot reach the addresses of the controller listener.

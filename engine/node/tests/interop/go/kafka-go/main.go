@@ -90,7 +90,7 @@ func newWriter() driver.Send {
 	}
 	return func(write driver.Write) (int64, error) {
 		message := kafka.Message{Key: write.Key, Value: write.Value}
-		message.Headers = []kafka.Header{{Key: string(write.Header), Value: write.Argument}}
+		message.Headers = []kafka.Header{{Key: string(write.Header), Value: write.Argument}, {Key: "quorate.writer.checks"}}
 		for {
 			err := writer.WriteMessages(always, message)
 			if each, found := errors.AsType[kafka.WriteErrors](err); found {

@@ -99,7 +99,7 @@ func newWriter() driver.Send {
 			Topic:   driver.Topic,
 			Key:     sarama.ByteEncoder(write.Key),
 			Value:   sarama.ByteEncoder(write.Value),
-			Headers: []sarama.RecordHeader{{Key: write.Header, Value: write.Argument}},
+			Headers: []sarama.RecordHeader{{Key: write.Header, Value: write.Argument}, {Key: []byte("quorate.writer.checks")}},
 		})
 		return offset, driver.Named(err, sarama.ErrOffsetOutOfRange, "sarama.ErrOffsetOutOfRange")
 	}
