@@ -25,6 +25,7 @@ mod health;
 mod http1;
 mod http2;
 mod kv;
+pub mod lease_ages;
 mod leases;
 pub mod listener;
 mod locks;

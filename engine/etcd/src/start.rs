@@ -91,13 +91,6 @@ pub fn run(flags: &Flags, archive: ArchiveBackup<'_>) -> Result<(), Box<dyn Erro
             flags.ignored_flags.join(", ")
         );
     }
-    if flags.wants_lease_checkpoints {
-        tracing::warn!(
-            "lease checkpoints are not supported, so each new leader restarts every lease with its \
-             full TTL. A lease never expires early, but one that is longer than the time between \
-             elections never expires. Revoke such leases yourself, or use shorter ones"
-        );
-    }
     if !flags.overridden_flags.is_empty() {
         tracing::warn!(
             "the config file overrides these flags or variables: {}",
@@ -301,6 +294,7 @@ async fn stop_node(
         }
         return Err(error.into());
     }
+    joining::hand_over_lease_ages(member, engine_config, cluster_config).await;
     // If `member` was replaced under the running process, the next start must still notice.
     if !witness::is_log_rolled_back(data_dir) {
         mark_directory_copies_stale(data_dir, false);

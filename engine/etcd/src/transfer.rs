@@ -80,7 +80,8 @@ enum Command {
     Upgrade {
         #[command(flatten)]
         endpoint: Endpoint,
-        /// The new version: 2 adds users and member calls, and 3 adds 16-digit member ids
+        /// The new version: 2 adds users and member calls, 3 adds 16-digit member ids, and 4 saves
+        /// the ages of long leases
         #[arg(long, value_name = "VERSION", default_value_t = 2)]
         #[arg(value_parser = clap::value_parser!(u32).range(2..=3))]
         to: u32,

@@ -2,7 +2,7 @@
 //! and auto-compaction.
 
 use super::member::{HealthState, Member};
-use super::{members, memory, pages, renewals, voters};
+use super::{lease_ages, members, memory, pages, renewals, voters};
 use crate::api::messages::Revision;
 use crate::state::ids::member_id;
 use crate::state::life_cycle::MemberPhase;
@@ -39,8 +39,12 @@ pub fn spawn_tasks(member: &Arc<Member>, retention: Option<CompactionRetention>)
     let leading = Arc::clone(member);
     all.spawn(async move { voters::reconcile(&leading).await });
     all.spawn(run_auth_maintenance(Arc::clone(member)));
+    all.spawn(warn_before_quota_is_full(Arc::clone(member)));
     all.spawn(monitor_leader_and_health(Arc::clone(member)));
+    all.spawn(run_lease_clock(Arc::clone(member)));
     all.spawn(expire_leases_and_members(Arc::clone(member)));
+    let leading = Arc::clone(member);
+    all.spawn(async move { lease_ages::run(&leading).await });
     all.spawn(super::round_trips::measure(Arc::clone(member)));
     all.spawn(super::reachability::run_probes(Arc::clone(member)));
     all.spawn(memory::reclaim(Arc::clone(member)));
@@ -71,6 +75,26 @@ async fn run_auth_maintenance(member: Arc<Member>) {
         if round.is_multiple_of(60) {
             member.state_machine.lock().auth_tokens.remove_expired();
         }
+    }
+}
+
+/// Logs a warning each time the store grows to 90 % of its quota.
+async fn warn_before_quota_is_full(member: Arc<Member>) {
+    let quota = member.limits.storage_quota_bytes;
+    let mut was_near = false;
+    loop {
+        sleep(10 * TICK_INTERVAL).await;
+        let used = member.state_machine.lock().store.used_quota_bytes();
+        let is_near = used >= quota / 10 * 9;
+        if is_near && !was_near {
+            tracing::warn!(
+                used,
+                quota,
+                "the store has nearly reached --quota-backend-bytes, at which puts are refused. \
+                 Delete keys and compact, or raise the quota"
+            );
+        }
+        was_near = is_near;
     }
 }
 
@@ -139,12 +163,25 @@ fn warn_of_pending_voters(member: &Member) {
     }
 }
 
+/// Advances the lease clock while a quorum confirms that this member leads. It waits for no commit,
+/// so slow commits do not lengthen the leases.
+async fn run_lease_clock(member: Arc<Member>) {
+    loop {
+        sleep(TICK_INTERVAL).await;
+        if member.node.status().leads
+            && member.catch_up().await.is_ok()
+            && let Some(deadlines) = &mut member.state_machine.lock().lease_deadlines
+        {
+            deadlines.tick();
+        }
+    }
+}
+
 /// Periodically expires leases and unlists unresponsive non-voters while this member is the leader.
 async fn expire_leases_and_members(member: Arc<Member>) {
     loop {
         sleep(TICK_INTERVAL).await;
         if member.node.status().leads
-            && member.catch_up().await.is_ok()
             && let Some((epoch, due)) = next_expiry_command(&member)
         {
             // On failure, the next tick retries.
@@ -158,7 +195,6 @@ fn next_expiry_command(member: &Member) -> Option<(u32, Command)> {
     let state = &mut *member.state_machine.lock();
     let deadlines = state.lease_deadlines.as_mut()?;
     let store = &state.store;
-    deadlines.tick();
     let mut others = store
         .cluster
         .members

@@ -6,7 +6,9 @@ use crate::api::error::{Error, Result};
 use crate::api::messages::Header;
 use crate::api::schema::Message;
 use crate::state::machine::{Question, Renewed};
+use crate::state::store::LeaseAgesChange;
 use prost::Message as _;
+use quorate_format::AgesRecord;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -83,7 +85,13 @@ async fn renew_all(member: &Member, renewals: Vec<i64>) -> Result<(Option<Header
         renewals,
         ..Question::default()
     };
-    let (header, Renewed { ttls }) = query_leader(member, &question).await?;
+    let (header, Renewed { ttls, saved }) = query_leader(member, &question).await?;
+    if !saved.is_empty() {
+        let change = LeaseAgesChange::new(&AgesRecord::Void(saved), 0);
+        (member.propose(|command| command.lease_ages = Some(change))).await?;
+        // The commit may have taken long, and clients count the TTL from the response.
+        return Box::pin(renew_all(member, question.renewals)).await;
+    }
     Ok((header, ttls))
 }
 

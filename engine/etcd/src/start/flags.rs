@@ -63,8 +63,6 @@ pub struct Flags {
     /// The `KEY=VALUE` engine settings passed with `--quorate`.
     pub engine_settings: Vec<String>,
     pub ignored_flags: Vec<String>,
-    /// Whether an ignored setting enables etcd's lease checkpoints, which are more than tuning.
-    pub wants_lease_checkpoints: bool,
     /// The flags whose values were overridden by the config file.
     pub overridden_flags: Vec<String>,
 }
@@ -80,19 +78,6 @@ fn parse_bool(text: &str) -> Option<bool> {
         "true" | "t" | "1" | "yes" | "y" | "on" => Some(true),
         "false" | "f" | "0" | "no" | "n" | "off" => Some(false),
         _ => None,
-    }
-}
-
-/// Returns whether a setting turns lease checkpoints on, with the feature gate of etcd 3.6 or the
-/// flag of etcd 3.5.
-fn enables_lease_checkpoints(name: &str, value: &str) -> bool {
-    let is_on = |value: &str| parse_bool(value.trim()) == Some(true);
-    match name {
-        "feature-gates" => value
-            .split(',')
-            .filter_map(|gate| gate.split_once('='))
-            .any(|(gate, value)| gate.trim().starts_with("LeaseCheckpoint") && is_on(value)),
-        _ => name.starts_with("enable-lease-checkpoint") && is_on(value),
     }
 }
 
@@ -321,7 +306,6 @@ impl Flags {
                 None if must_be_known => return Err(format!("{shown} is unknown. See --help")),
                 None => {}
             }
-            self.wants_lease_checkpoints |= enables_lease_checkpoints(name, value);
             self.ignored_flags.push(shown.to_owned());
         }
         Ok(())

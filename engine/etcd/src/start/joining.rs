@@ -4,10 +4,12 @@
 use super::cluster::ClusterConfig;
 use super::node::BOOTSTRAP_SERVERS_SETTING;
 use super::notices;
+use crate::server::lease_ages;
 use crate::server::member::Member;
 use crate::server::registration::has_peer_url;
 use crate::state::ids::{member_id, node_id, node_id_from_member_id};
 use crate::state::machine::{Listing, Question};
+use crate::url::Url;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use prost::Message;
 use quorate_engine::{Config, Error, Peer};
@@ -183,6 +185,29 @@ pub async fn fetch_member_list(config: &Config, addresses: String, id: i32) -> L
     let config = config.clone().set(BOOTSTRAP_SERVERS_SETTING, addresses);
     let response = config.ask_leader(member_list_request(id)).await;
     Listing::decode(&*response.unwrap_or_default()).unwrap_or_default()
+}
+
+/// Gives the ages of the leases to the next leader, if this member has led until its node stopped.
+pub async fn hand_over_lease_ages(member: &Member, config: &Config, cluster: &ClusterConfig) {
+    {
+        let state = &mut *member.state_machine.lock();
+        state.ended_leadership = (state.lease_deadlines.take()).or(state.ended_leadership.take());
+    }
+    let listed = member.membership().list().into_iter();
+    let others = listed.filter(|one| one.id != member.info.id);
+    let urls = others.flat_map(|one| one.peer_urls);
+    let mut addresses = cluster.other_peer_addresses();
+    addresses.extend(urls.filter_map(|url| Some(url.parse::<Url>().ok()?.address())));
+    let addresses = Vec::from_iter(addresses).join(",");
+    let config = config.clone().set(BOOTSTRAP_SERVERS_SETTING, addresses);
+    let send = async {
+        for request in lease_ages::take_handover_requests(member) {
+            // Without the ages, the new leader restarts the leases.
+            let _ = config.ask_leader(request).await;
+        }
+    };
+    // There is no next leader if all members are stopping.
+    let _ = tokio::time::timeout(Duration::from_secs(1), send).await;
 }
 
 fn member_list_request(id: i32) -> Vec<u8> {

@@ -1,41 +1,156 @@
 //! Lease expiry times, tracked by the leader for the duration of its epoch.
 //!
-//! Deadlines are not replicated: a new leader restarts every lease with its full TTL. They are
-//! measured on a *lease clock*, which advances by at most half a second between two ticks that a
-//! quorum has confirmed. A stall of the cluster therefore does not expire leases whose renewals it
-//! delayed.
+//! Deadlines are not replicated. They are measured on a *lease clock*, which advances by at most
+//! half a second between two ticks that a quorum has confirmed. A stall of the cluster therefore
+//! does not expire leases whose renewals it delayed.
+//!
+//! A new leader restarts each lease, except for the ages that earlier leaders have saved or handed
+//! over by the rules of [`quorate_replica::ttl`]. A lease's position is its serial number.
 
-use super::store::Lease;
-use std::collections::{BTreeSet, HashMap};
+use super::store::{Lease, Store};
+use quorate_format::AgeRange;
+use quorate_replica::ttl::{AgeCollector, DeadlineQueue, InheritedAges, KeyAge, TtlRules};
+use quorate_storage::{AgeTable, SavedAges};
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 const LEASE_CLOCK_STEP_MAX: Duration = Duration::from_millis(500);
 /// How long a non-voter may send no heartbeat before it is dropped from the member list.
 const NON_VOTER_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a new leader accepts a handover. A later one would contradict the remaining TTLs that
+/// this leader has reported.
+const HANDOVER_DELAY_MAX: Duration = Duration::from_secs(5);
+
+struct TrackedLease {
+    serial: u64,
+    ttl_ms: u64,
+    deadline_ms: u64,
+    is_renewed: bool,
+}
 
 pub struct LeaseDeadlines {
     pub leader_epoch: u32,
+    rules: TtlRules,
     /// The time of the last tick, on both the lease clock (which pauses during stalls) and the
     /// system clock.
     last_tick_at: (Duration, Instant),
-    deadline_by_lease: HashMap<i64, Duration>,
-    leases_by_deadline: BTreeSet<(Duration, i64)>,
+    leases: HashMap<i64, TrackedLease>,
+    queue: DeadlineQueue<i64>,
+    /// Whether `leases` shows every renewal of this epoch, without which a handover is useless.
+    knows_all_renewals: bool,
+    last_save_ms: u64,
+    /// The ages that this leader has proposed to save. They may still be committed until another
+    /// change of the saved ages is applied.
+    pub proposed_ages: Option<SavedAges>,
     last_contact_by_member: HashMap<u64, Duration>,
 }
 
+fn whole_ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
 impl LeaseDeadlines {
-    /// Creates the deadlines for a new leader, restarting every lease with its full TTL.
-    pub fn new<'a>(leader_epoch: u32, leases: impl Iterator<Item = &'a Lease>) -> Self {
-        let (deadline_by_lease, leases_by_deadline, last_contact_by_member) = Default::default();
+    /// Creates the deadlines for a new leader. If it cannot trust the saved ages, it restarts all
+    /// leases and proposes to discard those ages.
+    pub fn new(leader_epoch: u32, rules: TtlRules, store: &Store, trusts_saved_ages: bool) -> Self {
         let mut deadlines = Self {
             leader_epoch,
+            rules,
             last_tick_at: (Duration::ZERO, Instant::now()),
-            deadline_by_lease,
-            leases_by_deadline,
-            last_contact_by_member,
+            leases: HashMap::new(),
+            queue: DeadlineQueue::default(),
+            knows_all_renewals: true,
+            last_save_ms: 0,
+            proposed_ages: None,
+            last_contact_by_member: HashMap::new(),
         };
-        leases.for_each(|lease| deadlines.renew(lease));
+        for lease in store.leases.values() {
+            deadlines.add(lease);
+        }
+        let saved = store.lease_ages.table.clone();
+        if trusts_saved_ages {
+            deadlines.inherit(&InheritedAges {
+                saved,
+                ..InheritedAges::default()
+            });
+        } else if saved.range_count() > 0 {
+            deadlines.proposed_ages = Some(SavedAges::default());
+        }
         deadlines
+    }
+
+    /// Restarts all leases, because `store` has replaced the one that they belong to.
+    pub fn restart_all(&mut self, store: &Store) {
+        *self = Self::new(self.leader_epoch, self.rules, store, false);
+        self.knows_all_renewals = false;
+    }
+
+    /// Shortens the leases that have not been renewed in this epoch, whose beginning is 0 on the
+    /// lease clock.
+    fn inherit(&mut self, ages: &InheritedAges) {
+        for (id, lease) in self.leases.iter_mut().filter(|(_, one)| !one.is_renewed) {
+            let deadline_ms = ages.time_left_ms(self.rules, lease.serial, lease.ttl_ms);
+            if deadline_ms < lease.ttl_ms.min(lease.deadline_ms) {
+                self.queue.remove(lease.ttl_ms, lease.deadline_ms, *id);
+                lease.deadline_ms = deadline_ms;
+                self.queue.insert(lease.ttl_ms, deadline_ms, *id);
+            }
+        }
+    }
+
+    /// Applies ages that the leader of `epoch` has handed over, if that was the previous epoch.
+    pub fn on_handover(&mut self, epoch: u32, ranges: &[AgeRange]) {
+        if self.leader_epoch.checked_sub(1) == Some(epoch)
+            && self.knows_all_renewals
+            && self.lease_clock_now() < HANDOVER_DELAY_MAX
+        {
+            self.inherit(&InheritedAges {
+                handed_over: AgeTable::new(ranges),
+                ..InheritedAges::default()
+            });
+        }
+    }
+
+    fn collect_ages(&self, mut collector: AgeCollector) -> AgeTable {
+        let clock_ms = whole_ms(self.lease_clock_now());
+        let mut ages = Vec::from_iter(self.leases.values().map(|lease| KeyAge {
+            position: lease.serial,
+            ttl_ms: lease.ttl_ms,
+            age_ms: (clock_ms + lease.ttl_ms).saturating_sub(lease.deadline_ms),
+            is_renewed: lease.is_renewed,
+        }));
+        ages.sort_unstable_by_key(|age| age.position);
+        ages.into_iter().for_each(|age| collector.push(age));
+        collector.finish()
+    }
+
+    /// Ends the leadership, and returns the ages for the next leader.
+    pub fn into_handover(self) -> Vec<AgeRange> {
+        self.collect_ages(AgeCollector::for_handover()).to_ranges()
+    }
+
+    /// Returns the ages that the leader should propose to save now, if there are any.
+    pub fn ages_to_save(&mut self, store: &Store) -> Option<&SavedAges> {
+        let clock_ms = whole_ms(self.last_tick_at.0);
+        let save_ms = self.rules.next_save_ms(self.last_save_ms, &self.queue);
+        if self.proposed_ages.is_none() && save_ms.is_some_and(|ms| ms <= clock_ms) {
+            self.last_save_ms = clock_ms;
+            let previous = store.lease_ages.clone();
+            let table = self.collect_ages(AgeCollector::for_save(self.rules, previous));
+            self.proposed_ages = (table.range_count() > 0).then(|| SavedAges {
+                history_id: 0,
+                examined_end: store.cluster.grants + 1,
+                table,
+            });
+        }
+        self.proposed_ages.as_ref()
+    }
+
+    /// Returns whether a renewal of `lease` must void an age that is saved, or that may still be.
+    pub fn has_saved_age(&self, lease: &Lease, store: &Store) -> bool {
+        let mut saves = [&store.lease_ages].into_iter().chain(&self.proposed_ages);
+        self.rules.is_long(lease.ttl_ms())
+            && saves.any(|ages| ages.table.age_ms(lease.serial).is_some())
     }
 
     fn lease_clock_now(&self) -> Duration {
@@ -46,27 +161,36 @@ impl LeaseDeadlines {
         self.last_tick_at = (self.lease_clock_now(), Instant::now());
     }
 
-    /// Returns the IDs of the leases that had expired as of the last tick.
+    /// Returns the IDs of the leases that had expired as of the last tick, short ones first.
     pub fn expired_leases(&self) -> impl Iterator<Item = i64> {
-        self.leases_by_deadline
-            .range(..=(self.last_tick_at.0, i64::MAX))
-            .map(|(_, id)| *id)
+        self.queue.expired(whole_ms(self.last_tick_at.0))
     }
 
     /// Returns the remaining time of a lease, or `None` if it is unknown or expired. An expired
     /// lease must not be renewed, because its revocation may be in flight.
     pub fn time_left(&self, id: i64) -> Option<Duration> {
-        self.deadline_by_lease
-            .get(&id)
-            .filter(|end| **end > self.last_tick_at.0)
-            .map(|end| end.saturating_sub(self.lease_clock_now()))
+        let end = Duration::from_millis(self.leases.get(&id)?.deadline_ms);
+        let left = end.saturating_sub(self.lease_clock_now() + Duration::from_millis(1));
+        (end > self.last_tick_at.0).then_some(left)
+    }
+
+    /// Starts the whole TTL of a lease that is not tracked yet.
+    fn add(&mut self, lease: &Lease) -> &mut TrackedLease {
+        let ttl_ms = lease.ttl_ms();
+        let deadline_ms = whole_ms(self.lease_clock_now()) + 1 + ttl_ms;
+        self.queue.insert(ttl_ms, deadline_ms, lease.id);
+        let tracked = TrackedLease {
+            serial: lease.serial,
+            ttl_ms,
+            deadline_ms,
+            is_renewed: false,
+        };
+        self.leases.entry(lease.id).insert_entry(tracked).into_mut()
     }
 
     pub fn renew(&mut self, lease: &Lease) {
         self.remove_lease(lease.id);
-        let end = self.lease_clock_now() + Duration::from_secs(lease.ttl.unsigned_abs());
-        self.deadline_by_lease.insert(lease.id, end);
-        self.leases_by_deadline.insert((end, lease.id));
+        self.add(lease).is_renewed = true;
     }
 
     /// Starts or stops tracking a lease after a command that may have granted or revoked it.
@@ -74,14 +198,14 @@ impl LeaseDeadlines {
     pub fn update_lease_tracking(&mut self, id: i64, lease: Option<&Lease>) {
         match lease {
             None => self.remove_lease(id),
-            Some(lease) if !self.deadline_by_lease.contains_key(&id) => self.renew(lease),
+            Some(lease) if !self.leases.contains_key(&id) => _ = self.add(lease),
             Some(_) => {}
         }
     }
 
     fn remove_lease(&mut self, id: i64) {
-        if let Some(end) = self.deadline_by_lease.remove(&id) {
-            self.leases_by_deadline.remove(&(end, id));
+        if let Some(lease) = self.leases.remove(&id) {
+            self.queue.remove(lease.ttl_ms, lease.deadline_ms, id);
         }
     }
 
@@ -94,5 +218,95 @@ impl LeaseDeadlines {
         let now = self.lease_clock_now();
         *self.last_contact_by_member.entry(member).or_insert(now) + NON_VOTER_HEARTBEAT_TIMEOUT
             < now
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::store::{Command, LeaseAgesChange};
+    use quorate_format::AgesRecord;
+
+    const HOUR_S: i64 = 3_600;
+
+    fn leader(epoch: u32, store: &Store) -> LeaseDeadlines {
+        LeaseDeadlines::new(epoch, TtlRules::default(), store, true)
+    }
+
+    fn store_with_leases(ttls: &[i64]) -> Store {
+        let mut store = Store::default();
+        for (id, ttl) in (1..).zip(ttls) {
+            store.grant_lease(id, *ttl).unwrap();
+        }
+        store
+    }
+
+    fn pass(deadlines: &mut LeaseDeadlines, seconds: u64) {
+        deadlines.last_tick_at.0 += Duration::from_secs(seconds);
+    }
+
+    /// Returns the remaining TTLs of the leases 1 and 2, in minutes.
+    fn minutes_left(deadlines: &LeaseDeadlines) -> [u64; 2] {
+        [1, 2].map(|id| (deadlines.time_left(id).unwrap().as_secs() + 30) / 60)
+    }
+
+    fn change_ages(store: &mut Store, record: &AgesRecord, generation: u64) {
+        let change = LeaseAgesChange::new(record, generation);
+        let command = Command::build(|command| command.lease_ages = Some(change));
+        store.apply(&command).unwrap();
+    }
+
+    #[test]
+    fn handover_counts_only_in_the_next_epoch_and_not_for_a_renewed_lease() {
+        let store = store_with_leases(&[600, 600]);
+        let mut old = leader(1, &store);
+        pass(&mut old, 300);
+        let ages = old.into_handover();
+        for (epoch, expected) in [(2, [5, 10]), (3, [10, 10])] {
+            let mut new = leader(epoch, &store);
+            new.renew(&store.leases[&2]);
+            new.on_handover(1, &ages);
+            assert_eq!(minutes_left(&new), expected);
+        }
+    }
+
+    #[test]
+    fn saved_age_survives_a_crash_unless_it_is_voided_or_all_members_have_stopped() {
+        let mut store = store_with_leases(&[HOUR_S, HOUR_S]);
+        let mut old = leader(1, &store);
+        assert_eq!(old.ages_to_save(&store), None);
+        pass(&mut old, 1_200);
+        let save = old.ages_to_save(&store).unwrap().to_record();
+        assert!(old.has_saved_age(&store.leases[&2], &store));
+        change_ages(&mut store, &save, 0);
+        change_ages(&mut store, &AgesRecord::Void(vec![2]), 0);
+        assert_eq!(minutes_left(&leader(2, &store)), [40, 60]);
+
+        let mut first = LeaseDeadlines::new(2, TtlRules::default(), &store, false);
+        assert_eq!(minutes_left(&first), [60, 60]);
+        let discard = first.ages_to_save(&store).unwrap().to_record();
+        change_ages(&mut store, &discard, 0);
+        assert_eq!(minutes_left(&leader(3, &store)), [60, 60]);
+    }
+
+    #[test]
+    fn save_that_a_void_has_overtaken_has_no_effect() {
+        let mut store = store_with_leases(&[HOUR_S, HOUR_S]);
+        let mut old = leader(1, &store);
+        pass(&mut old, 1_200);
+        let save = old.ages_to_save(&store).unwrap().to_record();
+        change_ages(&mut store, &AgesRecord::Void(vec![2]), 0);
+        change_ages(&mut store, &save, 0);
+        assert_eq!(minutes_left(&leader(2, &store)), [60, 60]);
+    }
+
+    #[test]
+    fn short_lease_expires_before_a_backlog_of_longer_ones() {
+        let mut deadlines = leader(1, &store_with_leases(&[60, 60]));
+        pass(&mut deadlines, 61);
+        let (id, ttl, serial) = (3, 2, 3);
+        deadlines.add(&Lease { id, ttl, serial });
+        pass(&mut deadlines, 3);
+        assert_eq!(deadlines.expired_leases().next(), Some(3));
     }
 }

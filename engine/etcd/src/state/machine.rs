@@ -24,6 +24,8 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
+use quorate_format::AgesRecord;
+use quorate_replica::ttl::TtlRules;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -35,13 +37,15 @@ const CHANGES_FREED_PER_SWEEP: u64 = 256;
 
 messages! {
     /// A request to the leader that bypasses the log: a lease query or renewal, a member heartbeat,
-    /// a member list query, or a request to probe a member's peer URL.
+    /// a member list query, a request to probe a member's peer URL, or a `handover` of lease ages
+    /// from the leader of `handover_epoch` in the cluster `cluster_id`.
     ///
     /// The response is `Renewed` if `renewals` is set, `Listing` if `lists_members` is set,
     /// `Reachability` if `probed_start` is set, and `LeaseResponse` otherwise.
     Question {
         1 lease: int64, 3 member: uint64, 4 renewals: many(int64),
-        5 lists_members: bool, 6 probed_start: int64
+        5 lists_members: bool, 6 probed_start: int64, 7 handover: bytes,
+        8 handover_epoch: uint32, 9 cluster_id: uint64
     }
     /// The leader's result of probing a member's peer URL, as one of `reachability::verdict`.
     Reachability { 15 verdict: uint32 }
@@ -52,8 +56,9 @@ messages! {
         10 members: many(MemberInfo), 11 is_removed: bool, 12 cluster_id: uint64,
         13 state_version: uint32, 14 leader: int32
     }
-    /// The leader's response to a batch of lease renewals.
-    Renewed { 9 ttls: many(int64) }
+    /// The leader's response to a batch of lease renewals. The requester must void the saved ages
+    /// of the leases with the serial numbers `saved`, before it confirms the renewals.
+    Renewed { 9 ttls: many(int64), 16 saved: many(uint64) }
 }
 
 #[derive(Default)]
@@ -64,6 +69,10 @@ pub struct State {
     pub peer_probes: PeerProbes,
     /// The lease expiry times, present only while this member is the leader.
     pub lease_deadlines: Option<LeaseDeadlines>,
+    /// The deadlines of this member's last leadership, until it hands their ages over.
+    pub ended_leadership: Option<LeaseDeadlines>,
+    /// The first epoch in which this process has known a leader.
+    first_epoch_with_leader: Option<u32>,
     /// The IDs and aliases of all members before the last restore or forced recovery, if this
     /// process has applied one.
     pub pre_restore_member_ids: Vec<u64>,
@@ -147,10 +156,14 @@ impl EtcdStateMachine {
         state.key_count_before_snapshot_load = None;
         self.on_auth_changed(&mut state);
         state.watches.on_store_replaced(old.keys.revision);
-        state.lease_deadlines = state
-            .lease_deadlines
-            .take()
-            .map(|old| LeaseDeadlines::new(old.leader_epoch, state.store.leases.values()));
+        let State {
+            store,
+            lease_deadlines,
+            ..
+        } = &mut *state;
+        if let Some(deadlines) = lease_deadlines {
+            deadlines.restart_all(store);
+        }
         // Unlock before freeing the old store.
         drop(state);
     }
@@ -188,8 +201,9 @@ impl EtcdStateMachine {
 impl StateMachine for EtcdStateMachine {
     const NAME: &'static str = "etcd";
     /// The newest supported state version. Version 2 adds authentication, membership changes and
-    /// the CORRUPT alarm. Version 3 adds wide member IDs, and keeps the data in `member`.
-    const VERSION: u16 = 3;
+    /// the CORRUPT alarm. Version 3 adds wide member IDs, and keeps the data in `member`. Version 4
+    /// saves the ages of leases.
+    const VERSION: u16 = 4;
     const OLDEST_VERSION: Option<u16> = Some(1);
     type Output = Result<OpOutcome>;
 
@@ -229,6 +243,12 @@ impl StateMachine for EtcdStateMachine {
             command
                 .affected_lease_ids()
                 .for_each(|id| deadlines.update_lease_tracking(id, store.leases.get(&id)));
+            // Proposed ages have now taken effect or never will, but a discarding must succeed.
+            if command.lease_ages.is_some() {
+                let is_discarded = store.lease_ages.table.range_count() == 0;
+                (deadlines.proposed_ages)
+                    .take_if(|ages| ages.table.range_count() > 0 || is_discarded);
+            }
         }
         match (&outcome, &command.login) {
             (Ok(_), Some(login)) => state.auth_tokens.add(login),
@@ -269,15 +289,23 @@ impl StateMachine for EtcdStateMachine {
     fn on_status(&mut self, status: &Status) {
         let state = &mut *self.lock();
         (state.state_version, state.leader) = (status.lowest_version, status.leader);
+        if status.leader.is_some() {
+            state.first_epoch_with_leader.get_or_insert(status.epoch);
+        }
         let led = status.leads.then_some(status.epoch);
-        if led
-            != state
-                .lease_deadlines
-                .as_ref()
-                .map(|deadlines| deadlines.leader_epoch)
-        {
-            state.lease_deadlines =
-                led.map(|epoch| LeaseDeadlines::new(epoch, state.store.leases.values()));
+        let has_ended = |deadlines: &mut LeaseDeadlines| Some(deadlines.leader_epoch) != led;
+        if let Some(ended) = state.lease_deadlines.take_if(has_ended) {
+            state.ended_leadership = Some(ended);
+        }
+        if let Some(epoch) = led.filter(|_| state.lease_deadlines.is_none()) {
+            // After a stop of all members, their disks may have been rolled back past a renewal.
+            let trusts_saved_ages = status.voters.len() == 1
+                || state
+                    .first_epoch_with_leader
+                    .is_some_and(|first| first < epoch);
+            let rules = TtlRules::default();
+            let deadlines = LeaseDeadlines::new(epoch, rules, &state.store, trusts_saved_ages);
+            state.lease_deadlines = Some(deadlines);
         }
     }
 
@@ -308,16 +336,28 @@ impl StateMachine for EtcdStateMachine {
         }
         let deadlines = state.lease_deadlines.as_mut().expect("this member leads");
         deadlines.record_member_contact(question.member);
+        if question.cluster_id == state.store.cluster.id
+            && let Some(AgesRecord::Handover(ranges)) =
+                AgesRecord::decode_from(&mut &*question.handover)
+        {
+            deadlines.on_handover(question.handover_epoch, &ranges);
+        }
+        let mut saved = Vec::new();
         let renew = |id| match state.store.leases.get(&id) {
             Some(lease) if deadlines.time_left(id).is_some() => {
                 deadlines.renew(lease);
+                saved.extend(
+                    deadlines
+                        .has_saved_age(lease, &state.store)
+                        .then_some(lease.serial),
+                );
                 lease.ttl
             }
             _ => 0,
         };
         if !question.renewals.is_empty() {
             let ttls = question.renewals.into_iter().map(renew).collect();
-            return Renewed { ttls }.encode_to_vec();
+            return Renewed { ttls, saved }.encode_to_vec();
         }
         let (ttl, granted_ttl) = match state.store.leases.get(&id) {
             Some(lease) => (

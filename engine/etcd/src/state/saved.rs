@@ -3,7 +3,8 @@
 //! A header comes first, then the leases, then the key versions. Each is a protobuf message with a
 //! four-byte big-endian length prefix. An empty message terminates each list.
 //!
-//! Version 2 adds header fields, and appends the lists of users and roles.
+//! Version 2 adds header fields, and appends the lists of users and roles. Version 4 adds the ages
+//! of leases to the header.
 
 use super::auth::Auth;
 use super::entry::Entry;
@@ -13,6 +14,7 @@ use super::store::{Cluster, Lease, Store};
 use crate::api::messages::{Empty, KeyValue};
 use crate::api::schema::{Message, messages};
 use bytes::Bytes;
+use quorate_storage::SavedAges;
 use std::io::{self, Read, Write};
 
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -21,7 +23,8 @@ messages! {
     /// The header of a serialized store. `auth_revision` is 0 in format version 1.
     Head {
         1 revision: int64, 2 compacted: int64, 3 history_from: int64, 4 cluster: one(Cluster),
-        5 auth_revision: uint64, 6 has_auth: bool, 7 roster: one(Roster)
+        5 auth_revision: uint64, 6 has_auth: bool, 7 roster: one(Roster), 8 lease_ages: bytes,
+        9 lease_ages_generation: uint64
     }
 }
 
@@ -46,6 +49,11 @@ pub fn save_store(store: &Store, version: u16, out: &mut dyn Write) -> io::Resul
         auth_revision: if version < 2 { 0 } else { auth.revision },
         has_auth: auth.is_enabled,
         roster: (version >= 2).then(|| store.roster.clone()),
+        lease_ages: match store.lease_ages_generation {
+            0 => Bytes::new(),
+            _ => store.lease_ages.to_record().encode().into(),
+        },
+        lease_ages_generation: store.lease_ages_generation,
     };
     write(&head, out)?;
     store
@@ -87,6 +95,8 @@ pub fn load_store(input: &mut dyn Read) -> io::Result<Store> {
         auth_revision,
         has_auth,
         roster,
+        lease_ages,
+        lease_ages_generation,
     } = read_message(input)?.unwrap_or_default();
     ensure_valid_data((1..1 << 62).contains(&revision) && (-1..=revision).contains(&compacted))?;
     ensure_valid_data((compacted..=compacted + 1).contains(&history_from))?;
@@ -94,6 +104,8 @@ pub fn load_store(input: &mut dyn Read) -> io::Result<Store> {
         keys: MvccStore::empty_at_revision(revision, -1, history_from),
         cluster: cluster.unwrap_or_default(),
         roster: roster.unwrap_or_default(),
+        lease_ages: SavedAges::decode_from(&mut &*lease_ages).unwrap_or_default(),
+        lease_ages_generation,
         ..Store::default()
     };
     ensure_valid_data((0..1 << 60).contains(&store.cluster.bump.unwrap_or(0)))?;

@@ -18,9 +18,14 @@ use crate::api::messages::{
     Revision, TxnRequest, action, alarm,
 };
 use crate::api::schema::messages;
+use bytes::Bytes;
 use imbl::OrdMap;
+use quorate_format::AgesRecord;
+use quorate_storage::SavedAges;
 
 pub const LEASE_TTL_S_MIN: i64 = 2;
+/// The state version that saves the ages of leases.
+pub const LEASE_AGES_STATE_VERSION: u16 = 4;
 const LEASE_TTL_S_MAX: i64 = 9_000_000_000;
 /// The number of bytes by which the last accepted write may exceed the storage quota.
 const QUOTA_OVERSHOOT_BYTES_MAX: i64 = 16 << 20;
@@ -56,8 +61,14 @@ messages! {
         7 compact: one(Revision), 8 grant: one(GrantRequest), 9 revoke: one(LeaseId),
         10 alarm: one(AlarmRequest), 15 quota: int64, 16 expire: many(Lease),
         17 announce: boxed(Announcement), 18 forget_member: uint64, 19 caller: one(Caller),
-        20 auth: boxed(AuthChange), 21 login: boxed(Login), 22 roster: boxed(RosterChange)
+        20 auth: boxed(AuthChange), 21 login: boxed(Login), 22 roster: boxed(RosterChange),
+        23 lease_ages: boxed(LeaseAgesChange)
     }
+    /// A command that saves or voids the ages of leases. `record` is an encoded `AgesRecord`.
+    ///
+    /// New ages take effect only if the store is still at `generation`, because the voiding of one
+    /// of them may have overtaken them.
+    LeaseAgesChange { 1 record: bytes, 2 generation: uint64 }
     /// A command in which a member publishes its name and URLs. The first announcement also sets
     /// the cluster ID.
     ///
@@ -71,6 +82,19 @@ messages! {
     Cluster {
         1 id: uint64, 2 members: many(MemberInfo), 3 alarms: many(Alarm), 4 grants: uint64,
         5 earlier_terms: uint64, 6 bump: one(int64)
+    }
+}
+
+impl Lease {
+    pub fn ttl_ms(&self) -> u64 {
+        self.ttl.unsigned_abs().saturating_mul(1_000)
+    }
+}
+
+impl LeaseAgesChange {
+    pub fn new(record: &AgesRecord, generation: u64) -> Box<Self> {
+        let record = record.encode().into();
+        Box::new(Self { record, generation })
     }
 }
 
@@ -93,7 +117,9 @@ impl Command {
     pub fn required_state_version(&self) -> u16 {
         let freezes = (self.alarm.as_ref())
             .is_some_and(|one| one.alarm == alarm::CORRUPT && one.action == action::ACTIVATE);
-        if self.auth.is_some() || self.login.is_some() || self.roster.is_some() || freezes {
+        if self.lease_ages.is_some() {
+            LEASE_AGES_STATE_VERSION
+        } else if self.auth.is_some() || self.login.is_some() || self.roster.is_some() || freezes {
             2
         } else {
             1
@@ -123,6 +149,10 @@ pub struct Store {
     /// The users and roles. Like `roster`, this is always empty at state version 1.
     pub auth: Auth,
     pub roster: Roster,
+    /// The saved ages of long leases, which need state version 4.
+    pub lease_ages: SavedAges,
+    /// The number of changes that `lease_ages` has had.
+    pub lease_ages_generation: u64,
 }
 
 impl Store {
@@ -192,6 +222,8 @@ impl Store {
                 .map_err(|_| Error::WRONG_LOGIN)?;
         } else if let Some(change) = &command.roster {
             self.roster.apply(change, &mut self.cluster.members)?;
+        } else if let Some(change) = &command.lease_ages {
+            self.change_lease_ages(change);
         } else {
             (self.roster)
                 .drop_unresponsive_member(command.forget_member, &mut self.cluster.members);
@@ -242,8 +274,21 @@ impl Store {
         Ok(())
     }
 
+    fn change_lease_ages(&mut self, change: &LeaseAgesChange) {
+        let is_current = |record: &AgesRecord| match record {
+            AgesRecord::Save { ranges, .. } => {
+                ranges.is_empty() || change.generation == self.lease_ages_generation
+            }
+            _ => true,
+        };
+        if let Some(record) = AgesRecord::decode_from(&mut &*change.record).filter(is_current) {
+            self.lease_ages.apply(&record);
+            self.lease_ages_generation += 1;
+        }
+    }
+
     /// Adjusts the store after a restore in which the log resumes at `offset`, and clears the
-    /// members and alarms.
+    /// members, the alarms and the ages of leases.
     ///
     /// Clients may have seen later revisions, so by default the revision is raised and compacted,
     /// which makes them list again. The new revision is derived from the clock, which outpaces real
@@ -263,6 +308,7 @@ impl Store {
         }
         (self.cluster.bump, self.cluster.members, self.cluster.alarms) = Default::default();
         self.roster = Roster::default();
+        self.lease_ages = SavedAges::default();
     }
 
     fn check_quota(&self, growth: i64, quota: i64) -> Result<()> {

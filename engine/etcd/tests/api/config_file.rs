@@ -128,26 +128,6 @@ fn unsafe_malformed_or_endlessly_expanding_config_file_is_refused() {
 }
 
 #[test]
-fn only_settings_that_turn_lease_checkpoints_on_are_noted() {
-    for (file, words, is_wanted) in [
-        ("", "--feature-gates=A=false,LeaseCheckpoint=true", true),
-        ("", "--experimental-enable-lease-checkpoint", true),
-        (
-            "feature-gates: A=true, LeaseCheckpointPersist=true",
-            "",
-            true,
-        ),
-        ("experimental-enable-lease-checkpoint: true", "", true),
-        ("", "--feature-gates=A=true,LeaseCheckpoint=false", false),
-        ("", "--experimental-enable-lease-checkpoint=false", false),
-        ("enable-pprof: true", "", false),
-    ] {
-        let flags = read(file, words).unwrap();
-        assert_eq!(flags.wants_lease_checkpoints, is_wanted, "{file}{words}");
-    }
-}
-
-#[test]
 fn non_empty_config_file_values_override_flags_and_environment_variables() {
     let mut members = Members::new(1, "");
     let file = format!(

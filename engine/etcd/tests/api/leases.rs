@@ -1,6 +1,6 @@
 //! Tests of the Lease, Lock and Election services.
 
-use crate::common::members::Members;
+use crate::common::members::{Members, id};
 use crate::common::script::message;
 use crate::common::{block_on, pause};
 use quorate_etcd::api::messages::*;
@@ -69,6 +69,42 @@ fn r52_r53_deposed_leader_neither_renews_nor_expires_leases() {
     members
         .session(old)
         .run("get {key: a} => {kvs: [a]} \n until get {key: a} => {kvs: ~}");
+}
+
+/// Grants a lease of 6 s, and changes the leader every 3 s until the lease has ended.
+fn assert_lease_ends_despite(change_leader: impl Fn(&mut Members, [u16; 3])) {
+    let mut members = Members::new(3, "").started();
+    let start = Instant::now();
+    (members.session(0)).run("grant {ID: 1, TTL: 6} \n put {key: a, lease: 1}");
+    for _ in 0..8 {
+        // The length of a term is the input of this test.
+        pause(3000);
+        let roles = members.roles();
+        if !(members.curl(roles[0], "/v3/kv/range", r#"{"key":"YQ=="}"#)).contains("kvs") {
+            return assert!(start.elapsed().as_secs() >= 6);
+        }
+        change_leader(&mut members, roles);
+    }
+    panic!("the lease has outlived eight leaders");
+}
+
+#[test]
+fn lease_ends_although_leaders_hand_over_more_often() {
+    assert_lease_ends_despite(|members, [leader, follower, _]| {
+        let target = quorate_etcd::state::ids::member_id(id(follower));
+        let body = format!(r#"{{"targetID":"{target}"}}"#);
+        members.curl(leader, "/v3/maintenance/transfer-leadership", &body);
+        assert_eq!(members.roles()[0], follower);
+    });
+}
+
+#[test]
+fn lease_ends_although_leaders_are_restarted_more_often() {
+    assert_lease_ends_despite(|members, [leader, ..]| {
+        members.stop(leader);
+        members.start(leader);
+        members.wait_for_health(leader);
+    });
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn counters_track_client_traffic_and_disk_writes() {
     for part in [
         &format!("\netcd_server_id{{server_id=\"{id}\"}} 1\n"),
         "\netcd_cluster_version{cluster_version=\"3.7\"} 1\n",
-        "\nquorate_etcd_state_version 3\n",
+        "\nquorate_etcd_state_version 4\n",
         "\netcd_mvcc_put_total 10\n",
         "\netcd_server_proposals_pending 0\n",
         "\netcd_debugging_mvcc_keys_total 10\n",

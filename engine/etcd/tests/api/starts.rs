@@ -102,20 +102,6 @@ fn environment_and_config_file_apply_and_ignored_tuning_flags_get_one_warning() 
 }
 
 #[test]
-fn member_that_is_asked_for_lease_checkpoints_warns_of_what_is_lost() {
-    let mut members = Members::new(1, "");
-    let words = format!(
-        "--listen-client-urls {} --listen-peer-urls http://127.0.0.1:0 \
-         --feature-gates=LeaseCheckpoint=true",
-        members.url(0)
-    );
-    let mut command = members.command(PROGRAM, &words);
-    members.spawn(0, &mut command);
-    let warning = "each new leader restarts every lease with its full TTL";
-    members.wait_for("the warning", || members.log(0).find(warning));
-}
-
-#[test]
 fn member_with_peer_port_0_skips_the_bootstrap_delay_and_can_restart() {
     let mut members = Members::new(1, "");
     // With this timeout, the usual wait before bootstrap would take ten minutes.
