@@ -275,10 +275,13 @@ tests:
       - {series: 'quorate_keys{instance="good"}', values: 0x60}
       - {series: 'quorate_keys_max{instance="bad"}', values: 100x60}
       - {series: 'quorate_keys_max{instance="good"}', values: 0x60}
+      - {series: 'quorate_expiring_bytes{instance="sessions"}', values: 91x60}
+      - {series: 'quorate_expiring_bytes_max{instance="sessions"}', values: 100x60}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples:
+          - {labels: '{alertname="QuorateKeysNearLimit",instance="sessions"}', value: 1}
           - {labels: '{alertname="QuorateKeysNearLimit",instance="bad"}', value: 1}
 
   - name: QuorateLogDamaged, a day after the damage

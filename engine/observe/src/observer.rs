@@ -9,6 +9,7 @@
 //! additions.
 
 mod disk_problems;
+mod limits;
 mod uncounted;
 
 use crate::admin::STATUS_CACHE_TTL_MS;
@@ -19,11 +20,12 @@ use crate::latency::{
 };
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use disk_problems::DiskProblemReporter;
+use limits::LimitWarnings;
 use quorate_net::connection_set::Origin;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Raft, Role};
 use quorate_replica::Now;
 use quorate_replica::client_service::ReaderStats;
-use quorate_replica::replica::{HealthMonitor, LogSize, QuotaLevel, Replica};
+use quorate_replica::replica::{HealthMonitor, Replica};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
 use quorate_wire::problems::Problems;
 use quorate_wire::problems::throttle::Throttle;
@@ -52,7 +54,7 @@ pub struct Observer {
     last_transition: Change,
     health_tracker: HealthMonitor,
     conflict_log_throttle: Throttle,
-    log_quota_level: QuotaLevel,
+    limit_warnings: LimitWarnings,
     read_error_log_throttle: Throttle,
     disk_problem_reporter: DiskProblemReporter,
     wiped_voter_reporter: WipedVoterReporter,
@@ -105,7 +107,7 @@ impl Observer {
             },
             health_tracker: HealthMonitor::default(),
             conflict_log_throttle: CONFLICT_LOG_LIMIT,
-            log_quota_level: QuotaLevel::Ample,
+            limit_warnings: LimitWarnings::default(),
             wiped_voter_reporter: WipedVoterReporter::new(problems.clone()),
             disk_problem_reporter: DiskProblemReporter::new(problems.clone()),
             problems,
@@ -253,7 +255,7 @@ impl Observer {
     /// started at `now` and had handed off all its responses at `worked`.
     pub fn on_worked(&mut self, now: Instant, worked: Instant, replica: &Replica) {
         self.finish_fast_path_iteration(now, worked, replica);
-        self.warn_of_log_quota(replica.log_size());
+        self.limit_warnings.warn_if_due(worked, replica);
         self.disk_problem_reporter
             .report_if_due(worked, replica, self.disk_free_bytes);
         self.wiped_voter_reporter
@@ -298,27 +300,6 @@ impl Observer {
     /// Sets the free space on the log's disk, or `None` if it is unknown.
     pub fn know_disk_free(&mut self, bytes: Option<u64>) {
         self.disk_free_bytes = bytes;
-    }
-
-    /// Logs one warning when the log nears its quota, and another when it reaches it.
-    fn warn_of_log_quota(&mut self, size: LogSize) {
-        let level = size.level();
-        if level > self.log_quota_level {
-            let words = match level {
-                QuotaLevel::UsedUp => {
-                    "the log has reached log.max.bytes: while this node leads, it rejects client \
-                     appends. Raise log.max.bytes on all voters, then restart them one by one"
-                }
-                _ => {
-                    "the log has nearly reached log.max.bytes. Raise log.max.bytes before appends \
-                     are rejected"
-                }
-            };
-            let bytes = size.bytes;
-            let percent = size.percent();
-            tracing::warn!(bytes, max_bytes = size.max, percent, "{words}");
-        }
-        self.log_quota_level = level;
     }
 
     fn publish_append_metrics(&mut self, now: Instant, core: &Raft) {
@@ -483,7 +464,7 @@ impl Observer {
             changed: self.last_transition,
         };
         let snapshot_failures = replica.snapshot_failures().clone();
-        let consumer_groups = replica.consumer_group_report(now);
+        let consumer_groups = replica.consumer_group_report(now.wall_ms);
         let latency = self.latency_report(now.instant, raft, round_trip_us);
         self.status_responder.send_status_with_details(
             status,

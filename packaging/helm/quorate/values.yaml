@@ -26,6 +26,7 @@ storage:
   className: ""
 
 # The memory covers the buffers of a busy node. Add 88 bytes for each live key.
+# A key with a TTL needs another 192 bytes plus its length.
 # Set no CPU limit, because throttling delays commits.
 resources:
   requests: {cpu: 500m, memory: 1Gi}

@@ -54,6 +54,20 @@ pub(super) fn write_key_index_metrics(page: &mut Exposition, keys: KeyIndexStats
         help,
         keys.expiring_key_count,
     );
+    for (name, help, bytes) in [
+        (
+            "quorate_expiring_bytes",
+            "Memory of the keys that have a TTL, in bytes.",
+            keys.expiring_bytes,
+        ),
+        (
+            "quorate_expiring_bytes_max",
+            "The limit of that memory, at which new keys with a TTL are refused.",
+            keys.expiring_bytes_max,
+        ),
+    ] {
+        page.write_single_metric(name, MetricType::Gauge, help, bytes);
+    }
     let counts = keys.expiry_counts;
     for (name, help, count) in [
         (

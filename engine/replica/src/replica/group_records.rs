@@ -121,13 +121,13 @@ impl Replica {
 
     /// Returns consumer group offsets and storage usage, for monitoring.
     #[must_use]
-    pub fn consumer_group_report(&self, now: Now) -> ConsumerGroupReport {
+    pub fn consumer_group_report(&self, wall_ms: i64) -> ConsumerGroupReport {
         let states = self.derived.replay.state();
         let latest = self
             .latest_offset()
             .filter(|_| self.raft.role() == Role::Leader);
         let is_expired = |group: &str, offset: &CommittedOffset| {
-            offset.time_ms < now.wall_ms - OFFSET_RETENTION_MS
+            offset.time_ms < wall_ms - OFFSET_RETENTION_MS
                 && states.group_members.get(group).is_empty()
         };
         ConsumerGroupReport {

@@ -7,6 +7,7 @@
 use super::cgroup::{ControlGroups, parse_named_number};
 use crate::thread_group;
 use quorate_config::ServerConfig;
+use quorate_format::ConditionSettings;
 use quorate_observe::clock::Clock;
 use quorate_wire::problems::throttle::Throttle;
 use std::fs;
@@ -24,17 +25,19 @@ const MEMORY_WARNING_PERCENT: u64 = 80;
 /// The most memory that the key index and its summaries need for one key.
 const INDEX_BYTES_PER_KEY: u64 = 88;
 
-/// Checks the limits now, and keeps watching them. `keys_max` is the capacity of the key index.
-pub(crate) fn watch_limits(config: &ServerConfig, keys_max: u64) {
+/// Checks the limits now, and keeps watching them. `key_settings` are those of a log that has a key
+/// index.
+pub(crate) fn watch_limits(config: &ServerConfig, key_settings: Option<ConditionSettings>) {
     let groups = ControlGroups::for_current_process();
     let limit = groups.memory_limit();
     let buffers = configured_buffer_bytes(config);
-    let index = keys_max.saturating_mul(INDEX_BYTES_PER_KEY);
+    let index = key_settings.map_or(0, key_index_bytes_max);
     if let Some(limit) = limit.filter(|limit| *limit < buffers.saturating_add(index)) {
         tracing::warn!(
             "the memory limit of this process is {} MiB, but its buffers can take {} MiB and its \
-             key index {} MiB. Raise the limit, or lower quorate.answers.max.bytes, \
-             quorate.in.flight.max.bytes, log.tail.bytes or the policy's conditions.keys.max",
+             key index {} MiB, with the keys that have a TTL. Raise the limit, or lower \
+             quorate.answers.max.bytes, quorate.in.flight.max.bytes, log.tail.bytes or the \
+             policy's conditions.keys.max",
             limit >> 20,
             buffers >> 20,
             index >> 20
@@ -44,6 +47,14 @@ pub(crate) fn watch_limits(config: &ServerConfig, keys_max: u64) {
         // Without the thread, only its warnings are lost.
         let _ = thread_group::spawn("limits", move || monitor_cgroup_usage(&groups));
     }
+}
+
+fn key_index_bytes_max(settings: ConditionSettings) -> u64 {
+    let keys_max = settings.live_keys_max.unsigned_abs();
+    let expiring = settings
+        .expiry_start
+        .map(|_| settings.expiring_memory_bytes_max());
+    (keys_max.saturating_mul(INDEX_BYTES_PER_KEY)).saturating_add(expiring.unwrap_or(0))
 }
 
 /// Returns the sum of the configured budgets. Clients and peers have separate ones.
