@@ -5,55 +5,49 @@
 //! commits its file by replacing the object `.commit`, on the condition that this has not changed
 //! since the run began. Of two runs that began at the same file, only one can do that.
 //!
-//! The commit has the name of the file, and either its content or the key under which it was
-//! uploaded. Writing the file under its name is then an idempotent step that any run can take. Each
-//! run first does so for the last commit, in case its author was killed. No clock is involved, so a
-//! killed run delays nobody.
+//! Writing the file under its name is then an idempotent step that any run can take. Each run first
+//! does so for the last commit, in case its author was killed. No clock is involved, so a killed
+//! run delays nobody. A store's report of success proves little, so the file is read back.
+//!
+//! Pruning only deletes, so it works in a full bucket, and leaves nothing that a replica could
+//! misread. The newest files go first, so what remains of a chain can always be restored.
 //!
 //! | temporary object | purpose |
 //! |---|---|
 //! | `.commit` | the last commit |
 //! | `.probe` | the target of the writes that test whether the store honours conditions |
-//! | `.uploads/ID` | a large file that waits for its commit |
+//! | `.uploads/ID` | a large file that waits for its commit, or the first run's test object |
 //! | `.uploads/ID.open` | the id of a multipart upload, with which a later run can abort it |
-//! | `.pruned-CHAIN` | hides a chain from readers while its files are deleted |
 
 mod client;
+mod conditions;
 mod multipart;
 mod refusal;
+mod retry;
 mod settings;
+mod transport;
 
+use crate::commit::{COMMIT_NAME, Commit};
 use crate::error::ArchiveError;
-use crate::store::{Store, Tail, Upload};
+use crate::store::{Store, Tail, Upload, old_pruning_marker};
 use bytes::Bytes;
 use client::Client;
 use multipart::{Multipart, PART_BYTES, UPLOADS_DIRECTORY};
-use object_store::{PutMode, UpdateVersion};
-use serde::{Deserialize, Serialize};
+use retry::Retries;
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::mem::take;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 
-const COMMIT_NAME: &str = ".commit";
-const PROBE_NAME: &str = ".probe";
-const PRUNED_PREFIX: &str = ".pruned-";
-
-/// The first line of `.commit`, in JSON. The content of a small file follows it.
-#[derive(Debug, Serialize, Deserialize)]
-struct Commit {
-    /// A random text, by which a run recognizes its commit after a lost response.
-    id: String,
-    name: String,
-    /// Where a large file was uploaded.
-    uploaded: Option<String>,
-}
+/// How much of a file's end is read back. That has the checksum of the whole content.
+const COMPARED_BYTES: usize = 4096;
 
 /// What a run has seen when it began.
 #[derive(Debug, Default)]
 struct Seen {
-    /// The version of `.commit`, if that exists.
-    version: Option<UpdateVersion>,
+    /// The entity tag of `.commit`, if that exists.
+    tag: Option<String>,
     /// The entries of `.uploads`. Their runs cannot commit any more once this run has.
     uploads: Vec<String>,
 }
@@ -65,9 +59,13 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    pub(crate) fn open(bucket: &str, prefix: &str) -> Result<Self, ArchiveError> {
+    pub(crate) fn open(
+        bucket: &str,
+        prefix: &str,
+        variables: BTreeMap<String, String>,
+    ) -> Result<Self, ArchiveError> {
         Ok(Self {
-            client: Client::new(bucket, prefix)?,
+            client: Client::new(bucket, prefix, variables)?,
             seen: Mutex::default(),
         })
     }
@@ -76,64 +74,75 @@ impl Bucket {
         self.seen.lock().expect("no thread has panicked")
     }
 
-    /// Refuses a store that accepts a write although its condition is false.
-    fn check_conditions(&self) -> Result<(), ArchiveError> {
-        let is_accepted = |mode| {
-            let version = self.client.put_if(PROBE_NAME, &Bytes::new(), &mode);
-            version.map(|version| version.is_some())
+    /// Makes the requests that only later runs would need, so that an unfit store or login fails
+    /// while the operator is watching.
+    fn test_later_requests(&self, prunes: bool) -> Result<(), ArchiveError> {
+        let (client, name) = (
+            &self.client,
+            multipart::upload_name(&multipart::random_id()),
+        );
+        let test_writes = || {
+            client.put(&name, &Bytes::from("created"))?;
+            let tag = client.get(&name)?.map(|(tag, _)| tag);
+            conditions::replace(client, &name, tag.as_deref(), &Bytes::from("replaced"))?;
+            let mut upload = Multipart::start(client, &name)?;
+            upload.add_part(b"uploaded in parts".to_vec())?;
+            upload.complete()
         };
-        let wrong_version = PutMode::Update(UpdateVersion {
-            e_tag: Some(format!("\"{:032}\"", 0)),
-            version: None,
-        });
-        // The first write is rightly accepted in a new archive.
-        if is_accepted(PutMode::Create)? && is_accepted(PutMode::Create)?
-            || is_accepted(wrong_version)?
-        {
-            return Err(self.client.refuse(refusal::NO_CONDITIONAL_WRITES));
+        let (written, deleted) = (test_writes(), client.delete(&[&name]));
+        // Another first run removes the test object when it has committed.
+        if written.is_err() && client.get(COMMIT_NAME)?.is_some() {
+            return Err(client.refuse(refusal::ANOTHER_RUN));
         }
+        written?;
+        if prunes {
+            return deleted;
+        }
+        warn_of_leftover(deleted);
         Ok(())
     }
 
     /// Replaces `.commit`, unless another run has done so since this one began.
-    fn commit(&self, commit: &Commit, content: &[u8]) -> Result<(), ArchiveError> {
-        let line = serde_json::to_vec(commit).expect("a commit is valid JSON");
-        let record = Bytes::from([&line, &b"\n"[..], content].concat());
-        let mut seen = self.seen();
-        let mode = (seen.version.clone()).map_or(PutMode::Create, PutMode::Update);
-        seen.version = Some(match self.client.put_if(COMMIT_NAME, &record, &mode)? {
-            Some(version) => version,
-            None => match self.client.get(COMMIT_NAME)? {
-                // A retry was refused, because the write whose response got lost had succeeded.
-                Some((version, found)) if found == record => version,
-                Some((version, _))
-                    if (seen.version.as_ref()).is_some_and(|old| old.e_tag == version.e_tag) =>
-                {
-                    return Err(self.client.refuse(refusal::NO_CONDITIONAL_WRITES));
-                }
-                _ => return Err(self.client.refuse(refusal::ANOTHER_RUN)),
-            },
-        });
+    fn commit(&self, commit: &Commit) -> Result<(), ArchiveError> {
+        let (client, record, mut seen) = (&self.client, commit.encode(), self.seen());
+        let replaced = conditions::replace(client, COMMIT_NAME, seen.tag.as_deref(), &record);
+        let is_refused = || {
+            let found = client.get(COMMIT_NAME);
+            found.is_ok_and(|found| found.is_none_or(|(_, other)| other != record))
+        };
+        if let (Err(_), Some(uploaded)) = (&replaced, &commit.uploaded)
+            && is_refused()
+        {
+            warn_of_leftover(client.delete(&[uploaded]));
+        }
+        seen.tag = Some(replaced?);
         Ok(())
     }
 
+    fn read_end(&self, name: &str) -> Result<Option<Tail>, ArchiveError> {
+        self.client.read_tail(name, COMPARED_BYTES as u64)
+    }
+
     /// Writes a committed file under its name.
-    fn complete(&self, commit: &Commit, content: Bytes) -> Result<(), ArchiveError> {
+    fn complete(&self, commit: &Commit) -> Result<(), ArchiveError> {
+        let (client, name) = (&self.client, &commit.name);
         let Some(uploaded) = &commit.uploaded else {
-            return self.client.put(&commit.name, content);
+            return client.put(name, &commit.content);
         };
-        // S3 copies only up to 5 GiB in one request.
-        if self.client.copy(uploaded, &commit.name).is_ok() {
+        // The upload is deleted only after some run has completed the commit.
+        let Some(end) = self.read_end(uploaded)? else {
+            return Ok(());
+        };
+        let is_copied = || Ok::<_, ArchiveError>(self.read_end(name)?.as_ref() == Some(&end));
+        // S3 copies only up to 5 GiB in one request, and a failed copy can have the status 200.
+        if is_copied()? || client.copy(uploaded, name).is_ok() && is_copied()? {
             return Ok(());
         }
-        // The upload is deleted only after some run has completed the commit.
-        let Some(last) = self.client.read_tail(uploaded, 1)? else {
-            return Ok(());
-        };
-        let mut reader = self.client.read(uploaded, 0..last.offset + 1)?;
-        let mut copy = Multipart::start(&self.client, &commit.name)?;
-        for start in (0..=last.offset).step_by(PART_BYTES) {
-            let mut part = vec![0; PART_BYTES.min((last.offset + 1 - start) as usize)];
+        let size = end.offset + end.bytes.len() as u64;
+        let mut reader = client.read(uploaded, 0..size)?;
+        let mut copy = Multipart::start(client, name)?;
+        for start in (0..size).step_by(PART_BYTES) {
+            let mut part = vec![0; PART_BYTES.min((size - start) as usize)];
             let read = reader.read_exact(&mut part);
             read.map_err(ArchiveError::io("read", uploaded.as_ref()))?;
             copy.add_part(part)?;
@@ -141,54 +150,76 @@ impl Bucket {
         copy.complete()
     }
 
-    fn complete_last_commit(&self) -> Result<(), ArchiveError> {
-        let Some((version, record)) = self.client.get(COMMIT_NAME)? else {
-            return Ok(());
-        };
-        self.seen().version = Some(version);
-        // A damaged commit is simply replaced by the next one.
-        if let Some(end) = record.iter().position(|byte| *byte == b'\n')
-            && let Ok(commit) = serde_json::from_slice::<Commit>(&record[..end])
-            && self.client.read_tail(&commit.name, 1)?.is_none()
-        {
-            self.complete(&commit, record.slice(end + 1..))?;
+    /// Completes `commit` in case its run was killed, and returns whether its file exists.
+    fn complete_if_needed(&self, commit: &Commit) -> Result<bool, ArchiveError> {
+        let exists = || Ok(self.client.read_tail(&commit.name, 1)?.is_some());
+        if commit.uploaded.is_none() && exists()? {
+            return Ok(true);
         }
-        Ok(())
+        self.complete(commit)?;
+        exists()
     }
 
-    fn delete_hidden_chain(&self, directory: &str) -> Result<(), ArchiveError> {
-        self.client.delete_all(directory)?;
-        self.client.delete(&format!("{PRUNED_PREFIX}{directory}"))
+    /// Checks that a restore would find the file `name`, and that it ends with `end`.
+    fn check_stored(&self, name: &str, end: &Tail) -> Result<(), ArchiveError> {
+        let (directory, file) = name.rsplit_once('/').expect("a file has a directory");
+        let mut retries = Retries::default();
+        loop {
+            let fault = if self.read_end(name)?.as_ref() != Some(end) {
+                "does not return it"
+            } else if !self.list(directory)?.iter().any(|entry| entry == file) {
+                "does not list it"
+            } else {
+                return Ok(());
+            };
+            if !retries.pause() {
+                return Err(self.client.refuse(&format!(
+                    "the store has accepted {name}, but {fault}. Check the store, and any cache \
+                     in front of it"
+                )));
+            }
+        }
     }
 }
 
 impl Store for Bucket {
     fn list(&self, directory: &str) -> Result<Vec<String>, ArchiveError> {
-        let mut names = self.client.list(directory)?;
-        let hidden = hidden_chains(&names);
-        names.retain(|name| !hidden.contains(name));
-        Ok(names)
+        self.client.list(directory)
+    }
+
+    fn skip_empty(&self, directory: &str) -> Result<Option<String>, ArchiveError> {
+        self.client.first_object_after(directory)
     }
 
     fn read_tail(&self, name: &str, count: u64) -> Result<Option<Tail>, ArchiveError> {
         self.client.read_tail(name, count)
     }
 
-    fn read(&self, name: &str, range: Range<u64>) -> Result<Box<dyn Read>, ArchiveError> {
-        self.client.read(name, range)
+    fn read(&self, name: &str, range: Range<u64>) -> Result<Box<dyn Read + '_>, ArchiveError> {
+        Ok(Box::new(self.client.read(name, range)?))
     }
 
-    fn begin_changes(&self) -> Result<(), ArchiveError> {
+    fn begin_additions(&self, prunes: bool) -> Result<Option<String>, ArchiveError> {
         let names = self.client.list("")?;
-        self.check_conditions()?;
-        self.complete_last_commit()?;
+        conditions::check(&self.client)?;
+        let (tag, record) = self.client.get(COMMIT_NAME)?.unzip();
+        if tag.is_none() {
+            self.test_later_requests(prunes)?;
+        }
+        let lost = match record.as_ref().and_then(Commit::decode) {
+            Some(commit) if !self.complete_if_needed(&commit)? => Some(commit.name),
+            _ => None,
+        };
+        let mut uploads = Vec::new();
         if names.iter().any(|name| name == UPLOADS_DIRECTORY) {
-            self.seen().uploads = self.client.list(UPLOADS_DIRECTORY)?;
+            uploads = self.client.list(UPLOADS_DIRECTORY)?;
+            uploads.retain(|entry| multipart::is_ours(entry));
         }
-        // A failure here must not stop the backup. The next run tries again.
-        for chain in hidden_chains(&names) {
-            warn_of_leftover(self.delete_hidden_chain(&chain));
-        }
+        *self.seen() = Seen { tag, uploads };
+        Ok(lost)
+    }
+
+    fn begin_removals(&self) -> Result<(), ArchiveError> {
         Ok(())
     }
 
@@ -198,22 +229,21 @@ impl Store for Bucket {
             id: multipart::random_id(),
             buffer: Vec::new(),
             multipart: None,
+            end: Tail::default(),
         }))
     }
 
-    fn remove_chain(&self, directory: &str) -> Result<(), ArchiveError> {
-        // A login that may not delete must fail before it has hidden the chain.
-        let marker = format!("{PRUNED_PREFIX}{directory}");
-        self.client.delete(&format!("{directory}/{PROBE_NAME}"))?;
-        self.client.put(&marker, Bytes::new())?;
-        self.delete_hidden_chain(directory)
+    fn remove_chain(&self, directory: &str, files: &[String]) -> Result<(), ArchiveError> {
+        // A store may delete the objects of one request in any order, so the base gets its own.
+        let (base, pieces) = files.split_at(files.len().min(1));
+        self.client.delete(&Vec::from_iter(pieces.iter().rev()))?;
+        self.client.delete(base)?;
+        let marker = old_pruning_marker(directory);
+        if self.list("")?.contains(&marker) {
+            self.client.delete(&[marker])?;
+        }
+        Ok(())
     }
-}
-
-fn hidden_chains(names: &[String]) -> Vec<String> {
-    let chains = names.iter().map(|name| name.strip_prefix(PRUNED_PREFIX));
-    let chains = chains.flatten().filter(|chain| !chain.is_empty());
-    chains.map(str::to_owned).collect()
 }
 
 fn warn_of_leftover(removed: Result<(), ArchiveError>) {
@@ -229,16 +259,15 @@ struct NewObject<'a> {
     id: String,
     buffer: Vec<u8>,
     multipart: Option<Multipart<'a>>,
-}
-
-impl NewObject<'_> {
-    fn temporary_name(&self) -> String {
-        format!("{UPLOADS_DIRECTORY}/{}", self.id)
-    }
+    /// The last bytes that were written.
+    end: Tail,
 }
 
 impl Upload for NewObject<'_> {
     fn write(&mut self, mut bytes: &[u8]) -> Result<(), ArchiveError> {
+        let Tail { offset, bytes: end } = &mut self.end;
+        end.extend_from_slice(bytes);
+        *offset += end.drain(..end.len().saturating_sub(COMPARED_BYTES)).len() as u64;
         // Some stores require parts of equal size.
         while self.buffer.len() + bytes.len() > PART_BYTES {
             let (first, rest) = bytes.split_at(PART_BYTES - self.buffer.len());
@@ -246,7 +275,7 @@ impl Upload for NewObject<'_> {
             bytes = rest;
             let multipart = match self.multipart.take() {
                 Some(multipart) => multipart,
-                None => Multipart::start(&self.bucket.client, &self.temporary_name())?,
+                None => Multipart::start(&self.bucket.client, &multipart::upload_name(&self.id))?,
             };
             let multipart = self.multipart.insert(multipart);
             multipart.add_part(take(&mut self.buffer))?;
@@ -260,15 +289,17 @@ impl Upload for NewObject<'_> {
         if let Some(mut multipart) = self.multipart.take() {
             multipart.add_part(take(&mut self.buffer))?;
             multipart.complete()?;
-            uploaded = Some(self.temporary_name());
+            uploaded = Some(multipart::upload_name(&self.id));
         }
         let commit = Commit {
             id: take(&mut self.id),
             name: name.to_owned(),
             uploaded,
+            content: take(&mut self.buffer).into(),
         };
-        bucket.commit(&commit, &self.buffer)?;
-        bucket.complete(&commit, take(&mut self.buffer).into())?;
+        bucket.commit(&commit)?;
+        bucket.complete(&commit)?;
+        bucket.check_stored(name, &self.end)?;
         let mut leftovers = take(&mut bucket.seen().uploads);
         leftovers.extend(commit.uploaded.map(|_| commit.id));
         for entry in leftovers {

@@ -1,16 +1,20 @@
 //! Reads the manifests of a whole archive, and finds the files that are damaged, missing or
 //! foreign.
 
-use crate::archive::Archive;
+use crate::archive::{Archive, is_bucket};
 use crate::chains::{Chain, assemble};
-use crate::error::ArchiveError;
+use crate::commit::Commit;
+use crate::error::{ArchiveError, MISSING};
 use crate::file::{StoredFile, read_ahead};
-use crate::layout::{archive_id_of, file_directories, files, partition_chain_directories};
+use crate::layout::{
+    archive_id_of, archive_id_of_file, chain_files, is_later, partition_chain_directories,
+};
 use crate::manifest::Manifest;
 use crate::time::format_time;
 use quorate_storage::BackupMetadata;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 /// The chains of an archive, oldest first.
 #[derive(Debug)]
@@ -41,10 +45,21 @@ impl Catalog {
         archive_id: Option<i64>,
         checks_content: bool,
     ) -> Result<Self, ArchiveError> {
-        let root = &Archive::open(location)?;
+        Self::read_from(Archive::open(location)?, archive_id, checks_content)
+    }
+
+    /// Works like [`Self::read_by_id`], for a place that is already open.
+    ///
+    /// # Errors
+    /// Fails like that function.
+    pub fn read_from(
+        mut root: Archive,
+        archive_id: Option<i64>,
+        checks_content: bool,
+    ) -> Result<Self, ArchiveError> {
         let mut manifests = BTreeMap::new();
         let mut faults = BTreeMap::new();
-        let (mut directories, mut earlier_directories) = partition_chain_directories(root)?;
+        let (mut directories, mut earlier_directories) = partition_chain_directories(&root)?;
         if let Some(id) = archive_id {
             directories.append(&mut earlier_directories);
             directories.retain(|name| archive_id_of(name) == archive_id);
@@ -56,21 +71,36 @@ impl Catalog {
                 )));
             }
         }
+        // The commit is read first, so that the listings have all files before its own.
+        let commit = root.last_commit();
+        let mut names = Vec::new();
         for chain in directories {
-            for directory in file_directories(root, &chain)? {
-                let names = files(root, &directory)?;
-                let opened = read_ahead(&names, |name| StoredFile::open(root, name));
-                for (name, file) in names.iter().zip(opened) {
-                    let checked = file.and_then(|file| {
-                        manifests.insert(name.clone(), file.manifest.clone());
-                        checks_content.then(|| file.check_content()).transpose()
-                    });
-                    match checked {
-                        Err(error @ ArchiveError::Request(_)) => return Err(error),
-                        checked => faults.extend(checked.err().map(|error| (name.clone(), error))),
-                    }
-                }
+            names.extend(chain_files(&root, &chain)?);
+        }
+        let is_unlisted = |commit: &Commit| match names.last() {
+            Some(last) => is_later(&commit.name, last),
+            None => archive_id.is_none() || archive_id == archive_id_of_file(&commit.name),
+        };
+        root.unlisted = commit.filter(is_unlisted).map(Arc::new);
+        names.extend(root.unlisted.iter().map(|commit| commit.name.clone()));
+        let opened = read_ahead(&names, |name| StoredFile::open(&root, name));
+        for (name, file) in names.iter().zip(opened) {
+            let checked = file.and_then(|file| {
+                manifests.insert(name.clone(), file.manifest.clone());
+                checks_content.then(|| file.check_content()).transpose()
+            });
+            match checked {
+                Err(error @ ArchiveError::Request(_)) => return Err(error),
+                checked => faults.extend(checked.err().map(|error| (name.clone(), error))),
             }
+        }
+        if let Some(commit) = (root.unlisted.as_ref()).filter(|one| !faults.contains_key(&one.name))
+        {
+            tracing::warn!(
+                "{} is not listed, so it is read through .commit. Unless its run is still \
+                 writing it, the next `quorate archive update` of the bucket does",
+                root.join(&commit.name).display()
+            );
         }
         let bad_file = |path: &str, fault| ArchiveError::bad_file(&root.join(path), fault);
         let chains = assemble(&manifests, faults, bad_file);
@@ -80,12 +110,30 @@ impl Catalog {
                 root.display()
             )));
         }
-        let root = root.to_owned();
         Ok(Self {
             root,
             chains,
             earlier_directories,
         })
+    }
+
+    /// Returns the faults of all chains, apart from one that an unfinished prune explains.
+    pub fn bad_files(&self) -> impl Iterator<Item = &ArchiveError> {
+        let pruned = self.first_pruned_file();
+        let faults = self.chains.iter().flat_map(|chain| &chain.faults);
+        faults.filter_map(move |(path, fault)| (Some(path) != pruned).then_some(fault))
+    }
+
+    /// Returns the last file of the oldest chain, if it is missing from a bucket, and the archiver
+    /// keeps no moment of that chain. Pruning deletes that file first.
+    fn first_pruned_file(&self) -> Option<&String> {
+        let (oldest, next_base) = (self.chains.first()?, self.chains.get(1)?.runs.first()?);
+        let newest = self.chains.last()?.readable_runs().next_back()?;
+        let is_expired = newest.steady_ms() - next_base.steady_ms() >= newest.upkeep.keep_ms?;
+        let path = &next_base.previous.as_ref()?.path;
+        let fault = oldest.faults.get(path)?;
+        let is_missing = matches!(fault, ArchiveError::BadFile { fault, .. } if fault == MISSING);
+        (is_missing && is_expired && is_bucket(&self.root.location)).then_some(path)
     }
 
     /// Returns a warning if the same place has earlier archives, which the operator may have meant.

@@ -8,7 +8,7 @@
 //! A run can be restored if intact files have all records from the base to that run. So a bad piece
 //! without records does not end the chain.
 
-use crate::error::ArchiveError;
+use crate::error::{ArchiveError, MISSING};
 use crate::layout::leading_number;
 use crate::manifest::{FileLink, Manifest};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -56,7 +56,7 @@ pub(crate) fn assemble(
         for link in [&run.previous, &run.base].into_iter().flatten() {
             let is_pruned = Some(&chain_number_of(&link.path)) < numbers.first();
             let fault = match manifests.get(&link.path) {
-                None if !is_pruned => "is missing".to_owned(),
+                None if !is_pruned => MISSING.to_owned(),
                 Some(linked) if linked.checksum != link.checksum => {
                     format!("and {} come from different archives", run.path())
                 }

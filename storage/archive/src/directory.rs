@@ -69,7 +69,7 @@ impl Store for Directory {
         Ok(Some(Tail { offset, bytes }))
     }
 
-    fn read(&self, name: &str, range: Range<u64>) -> Result<Box<dyn Read>, ArchiveError> {
+    fn read(&self, name: &str, range: Range<u64>) -> Result<Box<dyn Read + '_>, ArchiveError> {
         let path = self.root.join(name);
         let failed = ArchiveError::io("read", &path);
         let mut file = File::open(&path).map_err(&failed)?;
@@ -77,7 +77,11 @@ impl Store for Directory {
         Ok(Box::new(file.take(range.end - range.start)))
     }
 
-    fn begin_changes(&self) -> Result<(), ArchiveError> {
+    fn begin_additions(&self, _prunes: bool) -> Result<Option<String>, ArchiveError> {
+        self.begin_removals().map(|()| None)
+    }
+
+    fn begin_removals(&self) -> Result<(), ArchiveError> {
         let root = &self.root;
         create_directories(root)?;
         let path = root.join(LOCK_FILE_NAME);
@@ -111,7 +115,7 @@ impl Store for Directory {
         }))
     }
 
-    fn remove_chain(&self, directory: &str) -> Result<(), ArchiveError> {
+    fn remove_chain(&self, directory: &str, _files: &[String]) -> Result<(), ArchiveError> {
         let path = self.root.join(directory);
         let pruned = self.root.join(PRUNED_DIRECTORY_NAME);
         fs::rename(&path, &pruned).map_err(ArchiveError::io("remove", &path))?;

@@ -4,6 +4,9 @@ use quorate_storage::StorageError;
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The fault of a file that does not exist.
+pub(crate) const MISSING: &str = "is missing";
+
 /// Why an archive cannot be read, written or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {

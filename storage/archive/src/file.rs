@@ -8,7 +8,7 @@
 //! ```
 
 use crate::archive::Archive;
-use crate::error::ArchiveError;
+use crate::error::{ArchiveError, MISSING};
 use crate::manifest::{FileLink, Manifest};
 use crate::progress::Meter;
 use crate::store::{Tail, Upload};
@@ -110,8 +110,8 @@ impl StoredFile {
     pub(crate) fn open(root: &Archive, name: &str) -> Result<Self, ArchiveError> {
         let bad_file = |fault: &str| ArchiveError::bad_file(&root.join(name), fault);
         let read_tail = |count: usize| {
-            let tail = root.store.read_tail(name, count as u64)?;
-            tail.ok_or_else(|| bad_file("is missing"))
+            let tail = root.read_tail(name, count as u64)?;
+            tail.ok_or_else(|| bad_file(MISSING))
         };
         let mut tail = read_tail(TAIL_BYTES)?;
         let mut manifest = parse_manifest(&tail);
@@ -164,7 +164,7 @@ impl StoredFile {
             Some(start) => Box::new(&self.tail.bytes[start as usize..]),
             None if size == 0 => Box::new(io::empty()),
             None => {
-                let stream = self.root.store.read(&self.name, range)?;
+                let stream = self.root.read(&self.name, range)?;
                 let capacity = size.min(BUFFER_BYTES) as usize;
                 Box::new(BufReader::with_capacity(capacity, stream))
             }

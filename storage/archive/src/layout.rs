@@ -64,6 +64,41 @@ pub(crate) fn file_directories(root: &Archive, chain: &str) -> Result<Vec<String
 /// Returns the files in one of those directories, oldest first.
 pub(crate) fn files(root: &Archive, directory: &str) -> Result<Vec<String>, ArchiveError> {
     list(root, directory, |name| {
-        name.ends_with(".base") || name.ends_with(".piece")
+        let stem = (name.strip_suffix(".base")).or_else(|| name.strip_suffix(".piece"));
+        stem.is_some_and(|stem| stem.split('-').map(is_number).eq([true; 3]))
     })
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u64>().is_ok()
+}
+
+/// Returns all files of a chain, oldest first.
+pub(crate) fn chain_files(root: &Archive, chain: &str) -> Result<Vec<String>, ArchiveError> {
+    let mut names = Vec::new();
+    for directory in file_directories(root, chain)? {
+        names.extend(files(root, &directory)?);
+    }
+    Ok(names)
+}
+
+/// Returns the oldest file of a chain, if it has any.
+pub(crate) fn first_file(root: &Archive, chain: &str) -> Result<Option<String>, ArchiveError> {
+    for directory in file_directories(root, chain)? {
+        if let Some(first) = files(root, &directory)?.into_iter().next() {
+            return Ok(Some(first));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the id of the archive that has the file `path`.
+pub(crate) fn archive_id_of_file(path: &str) -> Option<i64> {
+    archive_id_of(path.split('/').next()?)
+}
+
+/// Returns whether the file `path` comes from a later run of the same archive than `other`.
+pub(crate) fn is_later(path: &str, other: &str) -> bool {
+    let numbers = |path: &str| Vec::from_iter(path.split('/').map(leading_number));
+    archive_id_of_file(path) == archive_id_of_file(other) && numbers(path) > numbers(other)
 }

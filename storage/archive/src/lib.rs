@@ -18,6 +18,7 @@ mod bucket;
 mod catalog;
 mod chains;
 mod check;
+mod commit;
 mod directory;
 mod error;
 mod file;
@@ -36,7 +37,7 @@ mod upkeep;
 mod users;
 mod writer;
 
-pub use archive::is_bucket;
+pub use archive::{Archive, is_bucket};
 pub use catalog::Catalog;
 pub use chains::Chain;
 pub use error::ArchiveError;

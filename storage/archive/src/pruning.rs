@@ -3,11 +3,14 @@
 //! A chain goes only if the base of a later one is intact, and older than the kept period by two
 //! clocks: the archiver's and the [steady one](crate::upkeep). Both are taken from a run that has
 //! already succeeded, so a single run with a wrong clock removes nothing.
+//!
+//! A prune that was interrupted needs no record, because the same rules choose its chain again.
 
 use crate::error::ArchiveError;
 use crate::file::StoredFile;
-use crate::layout::{chain_directories, file_directories, files};
+use crate::layout::{chain_directories, chain_files, first_file};
 use crate::manifest::Manifest;
+use crate::store::old_pruning_marker;
 use crate::upkeep::SHORT_PERIOD;
 use crate::writer::ArchiveWriter;
 use std::time::Duration;
@@ -61,7 +64,7 @@ impl ArchiveWriter {
         if last.steady_ms() - since_ms >= SHORT_PERIOD_DELAY_MS {
             return Ok(false);
         }
-        for chain in chain_directories(&self.root)? {
+        for chain in self.remaining_chains()?.0 {
             if let Some(oldest) = self.open_base(&chain)? {
                 return Ok(since_ms - oldest.manifest.steady_ms() > millis(SHORT_PERIOD));
             }
@@ -82,8 +85,8 @@ impl ArchiveWriter {
     ) -> Result<Vec<String>, ArchiveError> {
         // A time after `now_ms` is known to be wrong, and protects nothing.
         let kept_times = last.ended_ms.min(now_ms).saturating_sub(millis(keep)) + 1..=now_ms;
-        let mut chains = chain_directories(&self.root)?;
-        let mut expired_count = 0;
+        let (mut chains, is_partly_pruned) = self.remaining_chains()?;
+        let mut expired_count = usize::from(is_partly_pruned);
         for (index, chain) in chains.iter().enumerate().skip(1) {
             let Some(base) = self.open_base(chain)? else {
                 continue;
@@ -101,7 +104,7 @@ impl ArchiveWriter {
         }
         chains.truncate(expired_count);
         // The clock may have been behind when the next base was made.
-        for index in 0..chains.len() {
+        for index in usize::from(is_partly_pruned)..chains.len() {
             let ended_ms = self.last_run_ended_ms(&chains[index])?;
             if ended_ms.is_some_and(|ms| kept_times.contains(&ms)) {
                 chains.truncate(index);
@@ -116,7 +119,27 @@ impl ArchiveWriter {
     /// # Errors
     /// Fails if the archive cannot be changed.
     pub fn remove_chain(&self, directory: &str) -> Result<(), ArchiveError> {
-        self.root.store.remove_chain(directory)
+        let files = chain_files(&self.root, directory)?;
+        self.root.store.remove_chain(directory, &files)
+    }
+
+    /// Returns the chains from the oldest one that has files, and whether release 0.8.0 has begun
+    /// to prune that one. It has if it has left a marker, and the base is gone.
+    fn remaining_chains(&self) -> Result<(Vec<String>, bool), ArchiveError> {
+        let (store, mut chains) = (&self.root.store, chain_directories(&self.root)?);
+        while let [oldest, next, ..] = &chains[..] {
+            if let Some(first) = first_file(&self.root, oldest)? {
+                let is_partly_pruned = first.ends_with(".piece")
+                    && store.list("")?.contains(&old_pruning_marker(oldest));
+                return Ok((chains, is_partly_pruned));
+            }
+            let bound = store.skip_empty(next)?;
+            chains.remove(0);
+            // The tilde sorts after the name of each file.
+            let reaches = |chain: &String, bound: &String| format!("{chain}/~") > *bound;
+            chains.retain(|chain| bound.as_ref().is_some_and(|bound| reaches(chain, bound)));
+        }
+        Ok((chains, false))
     }
 
     fn open_intact(&self, name: Option<&String>) -> Result<Option<StoredFile>, ArchiveError> {
@@ -126,18 +149,12 @@ impl ArchiveWriter {
     }
 
     fn last_run_ended_ms(&self, chain: &str) -> Result<Option<i64>, ArchiveError> {
-        let Some(directory) = file_directories(&self.root, chain)?.pop() else {
-            return Ok(None);
-        };
-        let last = self.open_intact(files(&self.root, &directory)?.last())?;
+        let last = self.open_intact(chain_files(&self.root, chain)?.last())?;
         Ok(last.map(|file| file.manifest.ended_ms))
     }
 
     fn open_base(&self, chain: &str) -> Result<Option<StoredFile>, ArchiveError> {
-        let Some(directory) = file_directories(&self.root, chain)?.into_iter().next() else {
-            return Ok(None);
-        };
-        let first = self.open_intact(files(&self.root, &directory)?.first())?;
+        let first = self.open_intact(first_file(&self.root, chain)?.as_ref())?;
         Ok(first.filter(|file| file.manifest.run == 0))
     }
 }

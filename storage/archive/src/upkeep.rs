@@ -49,6 +49,8 @@ pub struct Upkeep {
     pub steady_ms: Option<i64>,
     /// The longest recent step of the steady clock.
     pub(crate) pace_ms: i64,
+    /// The last `--keep` that a run has had, in milliseconds.
+    pub(crate) keep_ms: Option<i64>,
     /// When the runs began to have a very short `--keep`, by the steady clock.
     pub(crate) short_keep_since_ms: Option<i64>,
     /// When a run last left a gap, in milliseconds since the Unix epoch, or 0.

@@ -2,9 +2,11 @@
 
 use crate::archive::Archive;
 use crate::check::check_chain;
-use crate::error::ArchiveError;
+use crate::error::{ArchiveError, MISSING};
 use crate::file::{NewFile, StoredFile};
-use crate::layout::{archive_id_of, chain_directories, file_directories, files, leading_number};
+use crate::layout::{
+    archive_id_of, chain_directories, file_directories, files, is_later, leading_number,
+};
 use crate::manifest::{FILES_PER_DIRECTORY, Manifest};
 use crate::upkeep::{CheckPosition, SHORT_PERIOD, Upkeep};
 use quorate_storage::BackupMetadata;
@@ -35,6 +37,8 @@ pub struct IntactChain {
 pub struct ArchiveWriter {
     pub(crate) root: Archive,
     keep: Option<Duration>,
+    /// The file of the last run, if the store knows of it although it is lost.
+    lost_file: Option<String>,
 }
 
 impl ArchiveWriter {
@@ -43,21 +47,44 @@ impl ArchiveWriter {
     /// # Errors
     /// Fails if another run has the lock, or the archive cannot be written.
     pub fn open(location: &Path, keep: Option<Duration>) -> Result<Self, ArchiveError> {
-        let root = Archive::open(location)?;
-        root.store.begin_changes()?;
-        Ok(Self { root, keep })
+        Self::begin(Archive::open(location)?, keep)
     }
 
-    /// Opens an archive that must exist, and returns its newest run.
+    /// Works like [`Self::open`], for a place that is already open.
+    ///
+    /// # Errors
+    /// Fails like that function.
+    pub fn begin(root: Archive, keep: Option<Duration>) -> Result<Self, ArchiveError> {
+        let lost_file = root.store.begin_additions(keep.is_some())?;
+        Ok(Self {
+            root,
+            keep,
+            lost_file,
+        })
+    }
+
+    /// Opens an archive that must exist, only to prune it, and returns its newest run.
     ///
     /// # Errors
     /// Fails like [`Self::open`], or if there is no archive.
     pub fn open_existing(location: &Path) -> Result<(Self, Manifest), ArchiveError> {
-        let root = Archive::open(location)?;
-        let absent = || ArchiveError::Refused(format!("{} has no archive", location.display()));
+        Self::begin_pruning(Archive::open(location)?)
+    }
+
+    /// Works like [`Self::open_existing`], for a place that is already open.
+    ///
+    /// # Errors
+    /// Fails like that function.
+    pub fn begin_pruning(root: Archive) -> Result<(Self, Manifest), ArchiveError> {
+        let text = format!("{} has no archive", root.display());
+        let absent = || ArchiveError::Refused(text.clone());
         chain_directories(&root)?.first().ok_or_else(absent)?;
-        root.store.begin_changes()?;
-        let writer = Self { root, keep: None };
+        root.store.begin_removals()?;
+        let writer = Self {
+            root,
+            keep: None,
+            lost_file: None,
+        };
         let head = writer.head()?.ok_or_else(absent)?;
         Ok((writer, head.manifest))
     }
@@ -81,7 +108,10 @@ impl ArchiveWriter {
                         file => file?.manifest,
                     };
                     let read = || self.read_chain(&manifest, directory, names.len());
-                    let chain = newer_fault.map_or_else(read, Err);
+                    let lost = (self.lost_file.as_ref()).filter(|lost| is_later(lost, name));
+                    let lost =
+                        lost.map(|lost| ArchiveError::bad_file(&self.root.join(lost), MISSING));
+                    let chain = newer_fault.or(lost).map_or_else(read, Err);
                     return Ok(Some(Head { manifest, chain }));
                 }
             }
@@ -157,6 +187,7 @@ impl ArchiveWriter {
             }
         }
         if let Some(keep) = self.keep {
+            run.upkeep.keep_ms = keep.as_millis().try_into().ok();
             let since_ms = run.upkeep.short_keep_since_ms.unwrap_or(run.steady_ms());
             run.upkeep.short_keep_since_ms = (keep < SHORT_PERIOD).then_some(since_ms);
         }
@@ -180,7 +211,7 @@ impl ArchiveWriter {
             run.timeline = run.chain;
         }
         self.succeed(&mut run, head.map(|head| &head.manifest));
-        if head.is_some_and(|head| head.chain.is_err()) {
+        if head.map_or(self.lost_file.is_some(), |head| head.chain.is_err()) {
             run.upkeep.damage_ms = run.ended_ms;
         }
         let metadata = metadata.encode();

@@ -5,8 +5,8 @@
 
 use super::client::Client;
 use crate::error::ArchiveError;
+use bytes::Bytes;
 use object_store::multipart::{MultipartStore, PartId};
-use std::mem::take;
 
 pub(super) const UPLOADS_DIRECTORY: &str = ".uploads";
 const RECORD_SUFFIX: &str = ".open";
@@ -20,6 +20,16 @@ pub(super) fn random_id() -> String {
     format!("{:016x}{:016x}", random(), random())
 }
 
+pub(super) fn upload_name(entry: &str) -> String {
+    format!("{UPLOADS_DIRECTORY}/{entry}")
+}
+
+/// Returns whether an entry of `.uploads` comes from a run, and not from another program.
+pub(super) fn is_ours(entry: &str) -> bool {
+    let id = entry.strip_suffix(RECORD_SUFFIX).unwrap_or(entry);
+    id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 /// An unfinished upload. Dropping it aborts the upload.
 #[derive(Debug)]
 pub(super) struct Multipart<'a> {
@@ -29,22 +39,28 @@ pub(super) struct Multipart<'a> {
     /// The entry of `.uploads` that has the name and the id.
     record: String,
     parts: Vec<PartId>,
+    size: u64,
 }
 
 impl<'a> Multipart<'a> {
     pub(super) fn start(client: &'a Client, name: &str) -> Result<Self, ArchiveError> {
         let key = client.key(name)?;
-        let id = client.run("write", name, client.s3.create_multipart(&key))?;
-        let record = format!("{}{RECORD_SUFFIX}", random_id());
-        let content = serde_json::to_vec(&(name, &id)).expect("texts are valid JSON");
-        client.put(&format!("{UPLOADS_DIRECTORY}/{record}"), content.into())?;
-        Ok(Self {
+        let had_checksums = client.sends_checksums();
+        let upload = Self {
             client,
             name: name.to_owned(),
-            id,
-            record,
+            id: client.run("write", name, |s3| s3.create_multipart(&key))?,
+            record: format!("{}{RECORD_SUFFIX}", random_id()),
             parts: Vec::new(),
-        })
+            size: 0,
+        };
+        let content = serde_json::to_vec(&(name, &upload.id)).expect("texts are valid JSON");
+        client.put(&upload_name(&upload.record), &content.into())?;
+        // An upload must announce the checksums of its parts when it is created.
+        match client.sends_checksums() == had_checksums {
+            true => Ok(upload),
+            false => Self::start(client, name),
+        }
     }
 
     pub(super) fn add_part(&mut self, bytes: Vec<u8>) -> Result<(), ArchiveError> {
@@ -53,45 +69,60 @@ impl<'a> Multipart<'a> {
             let reason = "a file in a bucket can have at most 156 GiB. Use a directory";
             return Err(client.refuse(reason));
         }
-        let key = client.key(&self.name)?;
-        let request = client.s3.put_part(&key, &self.id, index, bytes.into());
-        self.parts.push(client.run("write", &self.name, request)?);
+        let (key, id, bytes) = (client.key(&self.name)?, &self.id, Bytes::from(bytes));
+        self.parts.push(client.run("write", &self.name, |s3| {
+            s3.put_part(&key, id, index, bytes.clone().into())
+        })?);
+        self.size += bytes.len() as u64;
         Ok(())
     }
 
-    pub(super) fn complete(mut self) -> Result<(), ArchiveError> {
-        let (client, parts) = (self.client, take(&mut self.parts));
-        let key = client.key(&self.name)?;
-        let request = client.s3.complete_multipart(&key, &self.id, parts);
-        match client.run("write", &self.name, request) {
-            // After a lost response, the retry may find that the upload no longer exists.
-            Err(error) if client.read_tail(&self.name, 1)?.is_none() => Err(error),
-            _ => Ok(()),
+    pub(super) fn complete(self) -> Result<(), ArchiveError> {
+        let (client, key) = (self.client, self.client.key(&self.name)?);
+        let completed = client.run("write", &self.name, |s3| {
+            s3.complete_multipart(&key, &self.id, self.parts.clone())
+        });
+        // After a lost response, the retry may find that the upload no longer exists.
+        let last_byte = client.read_tail(&self.name, 1)?;
+        if last_byte.is_some_and(|last| last.offset + 1 == self.size) {
+            return Ok(());
         }
+        completed?;
+        Err(client.refuse(&format!(
+            "the store has accepted all parts of {}, but does not return that object. Check the \
+             store, and any cache in front of it",
+            self.name
+        )))
     }
 }
 
 impl Drop for Multipart<'_> {
     fn drop(&mut self) {
         // If this fails, the record stays for the next run.
-        let _ = remove(self.client, &self.record);
+        if abort(self.client, &self.name, &self.id).is_ok() {
+            let _ = self.client.delete(&[upload_name(&self.record)]);
+        }
     }
 }
 
 /// Removes an entry of `.uploads`, and aborts the upload that it records, if there is one.
 pub(super) fn remove(client: &Client, entry: &str) -> Result<(), ArchiveError> {
-    let entry = format!("{UPLOADS_DIRECTORY}/{entry}");
+    let entry = upload_name(entry);
     if entry.ends_with(RECORD_SUFFIX)
         && let Some((_, content)) = client.get(&entry)?
         && let Ok((name, id)) = serde_json::from_slice::<(String, String)>(&content)
     {
-        let key = client.key(&name)?;
-        client.run("abort the upload of", &name, async {
-            match client.s3.abort_multipart(&key, &id).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(()),
-                aborted => aborted,
-            }
-        })?;
+        abort(client, &name, &id)?;
     }
-    client.delete(&entry)
+    client.delete(&[entry])
+}
+
+fn abort(client: &Client, name: &str, id: &String) -> Result<(), ArchiveError> {
+    let key = &client.key(name)?;
+    client.run("abort the upload of", name, |s3| async move {
+        match s3.abort_multipart(key, id).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(()),
+            aborted => aborted,
+        }
+    })
 }

@@ -87,10 +87,7 @@ impl<'a> ChainSummary<'a> {
 
 pub(super) fn run(dir: &Path, archive_id: Option<i64>, as_json: bool) -> Result<(), Failure> {
     let catalog = Catalog::read_by_id(dir, archive_id, true)?;
-    let faults = catalog
-        .chains
-        .iter()
-        .flat_map(|chain| chain.faults.values());
+    let faults = catalog.bad_files();
     let summary = ArchiveSummary {
         chains: catalog.chains.iter().filter_map(ChainSummary::of).collect(),
         faults: faults.map(ToString::to_string).collect(),

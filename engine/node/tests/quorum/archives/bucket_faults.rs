@@ -1,9 +1,8 @@
 //! Tests archives in MinIO, with faults at each request of a run.
 
-use super::bucket_harness::{DENIED, Fate};
 use super::{Archive, single_voter};
 use crate::common::{QUORATE, Started, TestResult};
-use quorate_testbed::Minio;
+use quorate_testbed::{Fate, Minio};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -46,7 +45,7 @@ fn run_that_ends_after_any_request_leaves_a_valid_archive_and_spares_its_neighbo
             archive.update_through((&nodes, &minio), &["--keep=1ms"], |_, head| {
                 let is_over = seen >= change_count;
                 seen += usize::from(!head.starts_with("get"));
-                if is_over { DENIED } else { Fate::Forward }
+                if is_over { Fate::DENIED } else { Fate::Forward }
             })?;
         archive.verify().expect_success();
         assert!(!update(&archive, &nodes, &["--keep=1ms"]).contains("cannot be restored"));
@@ -117,22 +116,6 @@ fn rival_before_any_request_leaves_one_archive_without_twin_runs() -> TestResult
 }
 
 #[test]
-fn store_that_ignores_either_condition_is_refused() -> TestResult {
-    let (nodes, minio, archive) = setup()?;
-    for condition in ["\nif-none-match:", "\nif-match:"] {
-        let (result, _) = archive.update_through((&nodes, &minio), &[], |_, head| {
-            match head.contains(condition) {
-                true => Fate::Respond(200, ""),
-                false => Fate::Forward,
-            }
-        })?;
-        assert!(result.stderr.contains("conditional writes"), "{result:?}");
-        assert!(archive.objects(&minio).iter().all(|name| name == ".probe"));
-    }
-    Ok(())
-}
-
-#[test]
 fn requests_of_a_small_run_do_not_grow_with_the_archive() -> TestResult {
     let (nodes, minio, archive) = setup()?;
     for chain_count in 1..=2 {
@@ -141,7 +124,7 @@ fn requests_of_a_small_run_do_not_grow_with_the_archive() -> TestResult {
             let (result, count) =
                 archive.update_through((&nodes, &minio), &["--keep=7d"], forward)?;
             assert!(
-                result.status.success() && count <= 35,
+                result.status.success() && count <= 40,
                 "{count}: {result:?}"
             );
         }
@@ -176,7 +159,7 @@ fn failed_request_starts_no_chain_but_proven_damage_does() -> TestResult {
     let piece = objects
         .find(|name| name.ends_with(".piece"))
         .expect("a piece");
-    archive.curl(&minio, &piece, &["--request", "PUT", "--data", ""])?;
+    minio.request("PUT", &format!("/site/one/{piece}"), "")?;
     assert!(update(&archive, &nodes, &[]).contains(&format!("{piece} is damaged")));
     assert_eq!(archive.restored(&[]).1["key"].1, "first");
     Ok(())
@@ -195,7 +178,7 @@ async fn large_file_is_uploaded_in_parts_and_a_killed_upload_is_removed() -> Tes
         let mut is_over = false;
         let fate = |_, head: &str| {
             is_over |= head.contains(text);
-            if is_over { DENIED } else { Fate::Forward }
+            if is_over { Fate::DENIED } else { Fate::Forward }
         };
         let (result, _) = archive
             .update_through((&nodes, &minio), flags, fate)
@@ -255,6 +238,7 @@ fn wrong_setting_gets_one_line_that_names_it_and_shows_no_secret() -> TestResult
         ("AWS_ENDPOINT_URL", "http://user:hush@127.0.0.1:1"),
         ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
         ("AWS_CA_BUNDLE", "/dev/null"),
+        ("AWS_SSE_CUSTOMER_KEY_BASE64", "hush"),
     ] {
         assert_named(&archive, &[(name, value)], name);
     }

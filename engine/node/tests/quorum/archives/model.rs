@@ -7,7 +7,7 @@ use crate::quorum::restoring::{SMALL, log_start};
 use fastrand::Rng;
 use quorate_archive::{Catalog, format_time};
 use quorate_client::{Client, ClientOptions, Write};
-use quorate_testbed::{Minio, Process};
+use quorate_testbed::{Minio, Process, Quirk, QuirkyStore, S3Endpoint, SeaweedFs};
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -74,11 +74,32 @@ async fn random_moments_equal_the_model_after_failovers_compaction_and_killed_ru
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_moments_of_a_bucket_equal_the_model() -> TestResult {
-    compare_with_model(Some(&Minio::start()?)).await
+    compare_with_model(Some(&*Minio::start()?)).await
 }
 
-async fn compare_with_model(minio: Option<&Minio>) -> TestResult {
-    let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
+#[tokio::test(flavor = "multi_thread")]
+async fn random_moments_of_a_versioned_bucket_equal_the_model() -> TestResult {
+    compare_with_model(Some(&*Minio::start_versioned()?)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn random_moments_in_seaweedfs_equal_the_model() -> TestResult {
+    compare_with_model(Some(&*SeaweedFs::start()?)).await
+}
+
+/// The tests of `quorate-archive` play each quirk on its own.
+#[tokio::test(flavor = "multi_thread")]
+async fn random_moments_of_a_store_with_all_quirks_equal_the_model() -> TestResult {
+    let minio = Minio::start()?;
+    compare_with_model(Some(&*QuirkyStore::start(&minio, &Quirk::ALL, seed()?)?)).await
+}
+
+fn seed() -> TestResult<u64> {
+    Ok(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?)
+}
+
+async fn compare_with_model(store: Option<&S3Endpoint>) -> TestResult {
+    let mut rng = Rng::with_seed(seed()?);
     let mut voters = fault_voters(3).setting(SMALL).start()?;
     let options = ClientOptions {
         deadline: s(600),
@@ -87,7 +108,7 @@ async fn compare_with_model(minio: Option<&Minio>) -> TestResult {
     let load = Arc::<Load>::default();
     let client = client_with(&voters, options).await?;
     let writer = tokio::spawn(Arc::clone(&load).run(client, rng.fork()));
-    let archive = minio.map_or_else(Archive::new, |minio| Archive::in_bucket(minio, "model"));
+    let archive = store.map_or_else(Archive::new, |store| Archive::in_bucket(store, "model"));
     for round in 0..40 {
         if round == 15 {
             set_policy(&voters, &["cleanup.policy=compact"]).expect_success();
@@ -97,7 +118,7 @@ async fn compare_with_model(minio: Option<&Minio>) -> TestResult {
         command.envs(archive.environment.clone());
         let rival = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
         // A run takes longer with a bucket.
-        for _ in 0..if minio.is_some() { 4 } else { 1 } {
+        for _ in 0..if store.is_some() { 4 } else { 1 } {
             pause(Duration::from_millis(rng.u64(..50)));
         }
         let killed = (round % 8 == 7).then(|| voters.leader()).transpose()?;
@@ -134,9 +155,9 @@ async fn compare_with_model(minio: Option<&Minio>) -> TestResult {
     archive.update(&voters, &[]).expect_success();
     assert!(archive.chains().len() >= 3);
 
-    // This process lacks the variables for the bucket, so it lists the runs in a copy.
-    let copy = minio.map(|minio| archive.download(minio)).transpose()?;
-    let catalog = Catalog::read(Path::new(&copy.as_ref().unwrap_or(&archive).dir), false)?;
+    let variables = archive.environment.clone();
+    let place = quorate_archive::Archive::with_variables(Path::new(&archive.dir), variables)?;
+    let catalog = Catalog::read_from(place, None, false)?;
     let runs = Vec::from_iter(catalog.chains.iter().flat_map(|chain| &chain.runs));
     for _ in 0..40 {
         let run = runs[rng.usize(..runs.len())];
