@@ -385,9 +385,9 @@ impl Client {
     /// up and the leader has resigned. Requires a controller listener.
     ///
     /// # Errors
-    /// Returns `Server` with `INVALID_VOTER_KEY` if the successor is not a voter, or with
-    /// `PREFERRED_LEADER_NOT_AVAILABLE` if it does not catch up. Also fails if no leader responds
-    /// before the deadline.
+    /// Returns `Server` with `INVALID_VOTER_KEY` if the successor is not a voter, with
+    /// `POLICY_VIOLATION` if its leader priority is -1, or with `PREFERRED_LEADER_NOT_AVAILABLE` if
+    /// it does not catch up. Also fails if no leader responds before the deadline.
     pub async fn end_epoch(&mut self, successor: NodeId) -> Result<(), ClientError> {
         at_leader!(self, |session| session.end_epoch(successor))
     }

@@ -465,7 +465,13 @@ impl Session {
         let topic = response.topics.first();
         let partition = topic.and_then(|topic| topic.partitions.first());
         let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
-        self.check_error_code(api, partition.error_code, None)
+        let advice = (partition.error_code == ErrorCode::POLICY_VIOLATION).then(|| {
+            format!(
+                "voter {successor} has priority -1 in quorum.leader.priorities, so it leads only \
+                 while no other voter can. Choose another voter, or change that setting"
+            )
+        });
+        self.check_error_code(api, partition.error_code, advice)
     }
 
     pub(crate) fn check_error_code(

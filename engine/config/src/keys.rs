@@ -354,12 +354,14 @@ keys! {
          then answer Fetch requests with stale data for up to one fetch timeout. Reads by key and \
          the latest offset stay current, because a majority confirms them.";
     LEADER_PRIORITIES = "quorum.leader.priorities",
-        Kind::Text("ID:PRIORITY, separated by commas; priorities from 0 to 1000"),
+        Kind::Text("ID:PRIORITY, separated by commas; priorities from -1 to 1000"),
         Derived("0 for every voter"),
         "The preferred leaders. A leader transfers leadership to a voter with a higher priority \
          once that voter is caught up. Voters without an entry have priority 0. Votes do not \
-         depend on priorities, so another voter leads while the preferred one is down. Set the \
-         same value on all nodes.";
+         depend on priorities, so another voter leads while the preferred one is down. A voter \
+         with priority -1 \
+         [leads only while no other can](maintenance.md#keep-a-voter-from-leading). \
+         Set the same value on all nodes.";
     LEADER_PREFER_FASTEST = "quorum.leader.prefer.fastest", Kind::Bool, Value("true"),
         "Whether a leader with a bad link, too little CPU time or a distant site transfers \
          leadership to a voter that would commit much faster, and whether a leader that stops \
@@ -369,8 +371,8 @@ keys! {
     LEADER_TERM_MIN = "quorum.leader.term.min.ms", millisecond_range(0), Value("60000"),
         "The shortest time between an election and a leadership transfer that is caused by \
          `quorum.leader.priorities`, a slow disk or a faster voter. Lower values move leadership \
-         sooner and more often. Shutdowns, failures, full or stalled disks and `quorate quorum \
-         transfer` do not wait for this time.";
+         sooner and more often. Shutdowns, failures, full or stalled disks, a leader with \
+         priority -1 and `quorate quorum transfer` do not wait for this time.";
     SLOW_DISK_MS = "quorum.leader.slow.disk.ms", millisecond_range(0), Value("20"),
         "The threshold for detecting a slow disk on the leader. A group of appends counts as late \
          if a majority of the voters fsynced it at least this long before the leader did. After \

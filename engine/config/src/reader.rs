@@ -419,13 +419,12 @@ fn check_process_roles(values: &ConfigValues) -> Result<(), ConfigError> {
     }
 }
 
-fn read_leader_priorities(values: &ConfigValues) -> Result<Vec<(NodeId, u32)>, ConfigError> {
-    const PRIORITY_MAX: u32 = 1000;
+fn read_leader_priorities(values: &ConfigValues) -> Result<Vec<(NodeId, i32)>, ConfigError> {
     let parse = |item: &str| {
         let (id, priority) = item.split_once(':')?;
         let id: NodeId = id.parse().ok()?;
-        let priority: u32 = priority.parse().ok()?;
-        (id >= 0 && priority <= PRIORITY_MAX).then_some((id, priority))
+        let priority: i32 = priority.parse().ok()?;
+        (id >= 0 && (-1..=1000).contains(&priority)).then_some((id, priority))
     };
     let priorities = parse_value(values, &keys::LEADER_PRIORITIES, |text| {
         let priorities: Option<Vec<_>> = endpoints::split_comma_list(text)?

@@ -233,7 +233,11 @@ fn invalid_value_error_names_key_line_value_and_allowed_values() {
         ("quorum.leader.priorities=1", "ID:PRIORITY"),
         (
             "quorum.leader.priorities=1:1001",
-            "priorities from 0 to 1000",
+            "priorities from -1 to 1000",
+        ),
+        (
+            "quorum.leader.priorities=1:-2",
+            "priorities from -1 to 1000",
         ),
         ("quorate.pin.cpus=0,0", "CPU numbers"),
         ("quorate.pin.cpus=0,x", "CPU numbers"),

@@ -152,8 +152,8 @@ pub use speed::{
     diagnosis::SlowPart,
     meter::SPEED_PROBE_TIMEOUT_MS,
     report::{
-        BURST_BYTES_MAX, BurstTest, CpuUsage, HostLoad, NodeSpeed, OutgoingProbe, Part, RoundTrip,
-        SpeedProbe, SpeedReport,
+        BURST_BYTES_MAX, BurstTest, CpuUsage, HostLoad, NodeSpeed, OutgoingProbe, Part,
+        ProbationDoublings, RoundTrip, SpeedProbe, SpeedReport,
     },
 };
 pub use startup::{StartOptions, StoredState};

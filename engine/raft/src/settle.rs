@@ -300,11 +300,11 @@ impl Raft {
         (next < EPOCH_LIMIT).then_some(next)
     }
 
-    /// Returns a random deadline between one and two election timeouts from now. A full disk adds
-    /// another timeout, so that other voters go first.
+    /// Returns a random deadline between one and two election timeouts from now. A replica that
+    /// [campaigns late](Self::campaigns_late) adds another timeout.
     pub(crate) fn random_election_deadline(&mut self, now: Instant) -> Instant {
         let timeout_ms = self.adapted_election_timeout_ms();
-        let later_ms = if self.is_disk_full() { timeout_ms } else { 0 };
+        let later_ms = if self.campaigns_late() { timeout_ms } else { 0 };
         now.plus_ms(timeout_ms + later_ms + self.rng.next_below(timeout_ms))
     }
 

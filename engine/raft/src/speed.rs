@@ -13,6 +13,7 @@
 //!   flushes. Each response to a probe carries these figures as a `report`.
 //! - `survey` combines the reports, and estimates the commit latency under any leader.
 //! - `rule` decides when the leader hands over.
+//! - `probation` decides when a demoted voter has recovered.
 //! - `diagnosis` names the slow parts for the operator.
 //!
 //! Nothing here affects safety, and nothing here knows the replica. `transfer::fastest` connects
@@ -20,6 +21,7 @@
 
 pub(crate) mod diagnosis;
 pub(crate) mod meter;
+pub(crate) mod probation;
 pub(crate) mod report;
 pub(crate) mod rule;
 pub(crate) mod survey;
@@ -36,6 +38,11 @@ const LASTING_MS: u64 = 12_000;
 /// Returns whether `slow_us` is at least twice `fast_us`, and noticeably longer.
 fn is_much_slower(slow_us: u64, fast_us: u64) -> bool {
     slow_us >= (2 * fast_us).max(fast_us + NOTICEABLE_DELAY_US)
+}
+
+/// Returns whether `slow_us` is at least five times `fast_us`, and noticeably longer.
+fn is_five_times_slower(slow_us: u64, fast_us: u64) -> bool {
+    slow_us >= (5 * fast_us).max(fast_us + NOTICEABLE_DELAY_US)
 }
 
 /// The time for which a condition has held.

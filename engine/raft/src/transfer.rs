@@ -19,8 +19,7 @@
 //! A transfer that only seeks a better leader does not begin if the election would be slow (see
 //! `election_cost`). One that must succeed gets extra time for the slow disks.
 //!
-//! The voting rules do not depend on transfers, so safety is unaffected. Priorities play no part in
-//! voting either, because a preferred candidate with a short log could then block every election.
+//! The voting rules do not depend on transfers, so safety is unaffected.
 
 pub(crate) mod election_cost;
 pub(crate) mod eligibility;
@@ -29,6 +28,7 @@ pub(crate) mod full_disk;
 pub(crate) mod head_start;
 mod key_index;
 mod last_record;
+mod priority;
 pub(crate) mod slow_disk;
 pub(crate) mod trouble;
 
@@ -40,6 +40,7 @@ use crate::replication::progress::Progress;
 use crate::roles::leader::Leader;
 use crate::speed::rule::FastestLeaderRule;
 use crate::transfer::election_cost::FlushTimer;
+use crate::transfer::priority::Preference;
 use crate::transfer::slow_disk::{FlushLag, SlowDisk};
 use crate::transfer::trouble::Severity;
 use alloc::vec::Vec;
@@ -55,8 +56,9 @@ pub const PREFERRED_VOTER_REASON: &str = "another voter is preferred";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandOver {
     /// The leader priority of each voter (`quorum.leader.priorities`). Higher values are preferred,
-    /// and unlisted voters have priority 0.
-    pub priorities: Vec<(NodeId, u32)>,
+    /// and unlisted voters have priority 0. A voter with a negative one leads only while no other
+    /// can.
+    pub priorities: Vec<(NodeId, i32)>,
     /// The minimum time for which a leader serves before it transfers leadership because of
     /// priorities, a slow disk or a faster voter (`quorum.leader.term.min.ms`). A leader whose disk
     /// has stalled completely does not wait for this time.
@@ -76,9 +78,13 @@ impl Default for HandOver {
 }
 
 impl HandOver {
-    fn priority(&self, id: NodeId) -> u32 {
+    fn priority(&self, id: NodeId) -> i32 {
         let mut named = self.priorities.iter();
         named.find(|(voter, _)| *voter == id).map_or(0, |(_, p)| *p)
+    }
+
+    fn is_last_resort(&self, id: NodeId) -> bool {
+        self.priority(id) < 0
     }
 }
 
@@ -300,7 +306,11 @@ impl Raft {
         let named = request.preferred_candidates.first().map(|key| key.id);
         match named {
             Some(id) if self.other_voters().any(|voter| voter == id) => {
-                self.begin_transfer(now, id, TransferCause::Operator, Some(token), out);
+                if self.may_choose_as_successor(id) {
+                    self.begin_transfer(now, id, TransferCause::Operator, Some(token), out);
+                } else {
+                    self.respond_to_end_quorum_epoch(token, Some(ErrorCode::POLICY_VIOLATION), out);
+                }
             }
             Some(id) if id == self.local_id() => {
                 if let State::Leader(leader) = &mut self.state {
@@ -403,21 +413,12 @@ impl Raft {
         }
     }
 
-    /// Returns a voter's leader priority. Returns `None`, which ranks lowest, while the voter is
-    /// demoted.
-    ///
-    /// A demoted voter temporarily has the lowest leader priority, because it was too slow as a
-    /// leader, kept failing as one, or failed to take over.
-    fn leader_priority(&self, now: Instant, id: NodeId) -> Option<u32> {
-        (!self.is_demoted(now, id)).then(|| self.config.hand_over.priority(id))
-    }
-
     pub(crate) fn is_demoted(&self, now: Instant, id: NodeId) -> bool {
         self.leader_eligibility.has_lowered_priority(now, id)
             || self.is_reported_as_demoted(now, id)
     }
 
-    /// Demotes a voter. See [`Self::leader_priority`].
+    /// Demotes a voter. See [`Preference::Demoted`].
     pub(crate) fn lower_leader_priority(&mut self, now: Instant, id: NodeId) {
         let is_voter = self.voters().get(id).is_some();
         self.leader_eligibility
@@ -455,7 +456,7 @@ impl Raft {
         let next_count_at = now.plus_ms(hand_over.term_min_ms);
         let mut successors = self.successors_with_healthy_disks(now);
         // A demoted voter was slow itself, or has failed to take over.
-        successors.retain(|id| self.leader_priority(now, *id).is_some());
+        successors.retain(|id| !self.is_demoted(now, *id) && self.may_choose_as_successor(*id));
         let Some(successor) = self.first_quickly_elected(now, &successors) else {
             return;
         };
@@ -531,8 +532,8 @@ impl Raft {
     /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health, disk speed,
     /// priority, and the commit latency that they would have.
     ///
-    /// Voters that are building their key index come after those, and voters that may not lead come
-    /// last.
+    /// Voters that are building their key index come after those, then the last resorts, and voters
+    /// that may not lead come last.
     pub(crate) fn ranked_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
         let chosen = leader
             .transfer_state
@@ -544,11 +545,12 @@ impl Raft {
         voters.sort_by_key(|progress| {
             let id = progress.key.id;
             let end = core::cmp::Reverse(progress.flushed_end_offset);
-            let preference = core::cmp::Reverse(self.leader_priority(now, id));
+            let preference = core::cmp::Reverse(self.leader_preference(now, id));
             let severity = progress.disk_problems.severity();
             let rank = (
                 Some(id) != chosen,
                 progress.is_ineligible_to_lead(),
+                preference.0 == Preference::LastResort,
                 progress.is_building_key_index(),
             );
             let is_slow = self.is_too_slow_to_vote(now, progress);
@@ -580,66 +582,6 @@ impl Raft {
             successors.retain(is_live);
         }
         successors
-    }
-
-    /// Returns when a newly elected leader first looks for a voter with a higher priority, or
-    /// `None` if none is configured.
-    fn first_priority_check_deadline(&self, now: Instant) -> Option<Instant> {
-        let hand_over = &self.config.hand_over;
-        let own = hand_over.priority(self.local_id());
-        // Include nodes that may only become voters later.
-        let may_find = (hand_over.priorities.iter()).any(|(_, priority)| *priority > own);
-        may_find.then(|| now.plus_ms(hand_over.term_min_ms))
-    }
-
-    /// Periodically transfers leadership to the caught-up voter with the highest priority, if it
-    /// outranks this leader. Voters that have a disk problem, are building their key index, may not
-    /// lead, are being removed, or would be slow to elect or sick as leaders are skipped.
-    pub(crate) fn maybe_transfer_by_priority(&mut self, now: Instant, out: &mut Outputs) {
-        let term_min_ms = self.config.hand_over.term_min_ms;
-        let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let own = self.leader_priority(now, self.local_id());
-        let State::Leader(leader) = &self.state else {
-            return;
-        };
-        if leader
-            .transfer_state
-            .priority_check_deadline
-            .is_none_or(|due| due > now)
-        {
-            return;
-        }
-        let keeps_up = |voter: &&Progress| {
-            let recent = |at| now.ms_since(at) < fetch_timeout_ms;
-            let is_healthy = voter.disk_problems.severity() == Severity::Healthy;
-            is_healthy
-                && !voter.is_ineligible_to_lead()
-                && !voter.is_building_key_index()
-                && !self.is_voter_being_removed(voter.key)
-                && voter.last_caught_up.is_some_and(recent)
-                && !self.would_hand_back(now, leader, voter.key.id)
-        };
-        let candidates = leader.voters.values().filter(keeps_up);
-        let ranked =
-            candidates.map(|voter| (self.leader_priority(now, voter.key.id), voter.key.id));
-        // Starting a transfer would abort the one in progress, which may be an operator's.
-        let is_idle = leader.transfer_state.active_transfer.is_none();
-        let mut preferred: Vec<_> = ranked
-            .filter(|(preference, _)| is_idle && *preference > own)
-            .collect();
-        preferred.sort_by_key(|(preference, id)| (core::cmp::Reverse(*preference), *id));
-        let preferred: Vec<NodeId> = preferred.into_iter().map(|(_, id)| id).collect();
-        let found = self.first_quickly_elected(now, &preferred);
-        let next_ms = match found {
-            Some(_) => term_min_ms,
-            None => fetch_timeout_ms,
-        };
-        if let State::Leader(leader) = &mut self.state {
-            leader.transfer_state.priority_check_deadline = Some(now.plus_ms(next_ms.max(1)));
-        }
-        if let Some(id) = found {
-            self.begin_transfer(now, id, TransferCause::Priority, None, out);
-        }
     }
 
     /// Sends a success response to the operator who requested `transfer`, if any, once the

@@ -20,6 +20,7 @@ pub(crate) mod outages;
 pub(crate) mod plan;
 pub(crate) mod policies;
 pub(crate) mod quiet_periods;
+pub(crate) mod recovery;
 pub(crate) mod releases;
 pub(crate) mod settling;
 pub(crate) mod slow_parts;

@@ -54,7 +54,7 @@ pub mod internal {
     pub use crate::faults::plan::{Fault, Planned, plan_of};
     pub use crate::mutant::{MUTANTS, Mutant};
     pub use crate::rng::Rng;
-    pub use crate::run::{Outcome, run, run_with_lasting_defects};
+    pub use crate::run::{Outcome, run, run_with_lasting_defects, run_with_recovering_voters};
     pub use crate::scenario::{
         COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,
     };

@@ -8,7 +8,7 @@ use crate::scenario::Scenario;
 pub use quorate_raft::Mutant;
 
 /// The planted bugs that the checkers of an ordinary run must detect.
-pub const MUTANTS: [Mutant; 64] = [
+pub const MUTANTS: [Mutant; 66] = [
     Mutant::VoteNotPersisted,
     Mutant::VoteBeforeFlush,
     Mutant::CommitsOldEpoch,
@@ -68,6 +68,8 @@ pub const MUTANTS: [Mutant; 64] = [
     Mutant::StaleKeyIndexTrusted,
     Mutant::CandidateImpatient,
     Mutant::LeaderFlaps,
+    Mutant::RecoveredVoterIgnored,
+    Mutant::ProbationNeverGrows,
     Mutant::ReplicaServesUncommitted,
     Mutant::DeposedLeaderRenews,
     Mutant::VoidedAgeUsed,
@@ -91,6 +93,8 @@ impl Scenario {
                     | Mutant::StaleKeyIndexTrusted
                     | Mutant::CandidateImpatient
                     | Mutant::LeaderFlaps
+                    | Mutant::RecoveredVoterIgnored
+                    | Mutant::ProbationNeverGrows
                     | Mutant::ReplicaServesUncommitted
                     | Mutant::DeposedLeaderRenews
                     | Mutant::VoidedAgeUsed

@@ -3,6 +3,7 @@
 use crate::checkers::Violation;
 use crate::clients::program::SimulatedApplication;
 use crate::clients::two_versions::MixedVersionStateMachine;
+use crate::faults::recovery::recovery_scenario;
 use crate::faults::settling::settling_scenario;
 use crate::machines::{LatestOffsetStateMachine, random_proposal};
 use crate::mutant::Mutant;
@@ -32,8 +33,9 @@ pub struct Outcome {
 }
 
 /// Runs a scenario with Kafka clients. If that passes, a full run with faults is repeated with a
-/// state machine. Every fourth seed then checks that leadership settles under lasting defects. If
-/// `tell` is set, prints the trace of all runs.
+/// state machine. Every fourth seed then checks that leadership settles under lasting defects, and
+/// another fourth that it reaches a recovered voter. If `tell` is set, prints the trace of all
+/// runs.
 ///
 /// A panic in the code under test is reported as a violation.
 #[must_use]
@@ -50,7 +52,7 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
         _ => Box::new(MixedVersionStateMachine::new()),
     };
     // A scenario that was cut short serves to find or to shrink another violation.
-    let checks_settling = scenario.seed.is_multiple_of(4) && scenario.ends_at > 0;
+    let is_whole = scenario.ends_at > 0;
     let mutant = scenario.mutant;
     let second = run_with_state_machine(scenario, subject, tell);
     outcome.stats += Stats {
@@ -60,8 +62,12 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     outcome.violation = second.violation;
     outcome.trace_hash ^= second.trace_hash;
 
-    if checks_settling && outcome.violation.is_none() {
-        outcome.violation = run_with_lasting_defects(outcome.seed, mutant, tell).violation;
+    if is_whole && outcome.violation.is_none() {
+        outcome.violation = match outcome.seed % 4 {
+            0 => run_with_lasting_defects(outcome.seed, mutant, tell).violation,
+            2 => run_with_recovering_voters(outcome.seed, mutant, tell).violation,
+            _ => None,
+        };
     }
     outcome
 }
@@ -76,6 +82,20 @@ pub fn run_with_lasting_defects(seed: u64, mutant: Option<Mutant>, tell: bool) -
     run_world(
         World::new(scenario, None, tell),
         World::run_with_lasting_defects,
+    )
+}
+
+/// Runs a quorum whose leaders become slow in turn, and checks that its leadership reaches a voter
+/// that has recovered, without flapping.
+#[must_use]
+pub fn run_with_recovering_voters(seed: u64, mutant: Option<Mutant>, tell: bool) -> Outcome {
+    let scenario = Scenario {
+        mutant,
+        ..recovery_scenario(seed)
+    };
+    run_world(
+        World::new(scenario, None, tell),
+        World::run_with_recovering_voters,
     )
 }
 

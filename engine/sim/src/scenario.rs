@@ -230,8 +230,13 @@ impl Scenario {
 
     /// Returns the id of the preferred leader, if one is configured. The node need not be a voter.
     pub(crate) fn preferred_leader(&self) -> Option<NodeId> {
-        let preferred = self.hand_over.priorities.first();
+        let preferred = self.hand_over.priorities.iter().find(|(_, rank)| *rank > 0);
         preferred.map(|(id, _)| *id)
+    }
+
+    /// Returns whether node `id` should lead only while no other voter can.
+    pub(crate) fn is_last_resort(&self, id: NodeId) -> bool {
+        self.hand_over.priorities.contains(&(id, -1))
     }
 
     /// Creates a fault-free scenario with three voters and default timeouts. The first leader must

@@ -1,8 +1,8 @@
 //! Converts the core's speed probes and reports to and from their wire format.
 
 use quorate_raft::{
-    BURST_BYTES_MAX, BurstTest, CpuUsage, Epoch, NodeSpeed, Part, RoundTrip, SpeedProbe,
-    SpeedReport,
+    BURST_BYTES_MAX, BurstTest, CpuUsage, Epoch, NodeSpeed, Part, ProbationDoublings, RoundTrip,
+    SpeedProbe, SpeedReport,
 };
 use quorate_wire::speed_probe::{
     ReportedRoundTrip, SpeedProbeBody, SpeedProbeRequest, SpeedProbeResponse, SpeedReportBody,
@@ -78,6 +78,8 @@ pub fn speed_report_to_wire(report: &SpeedReport, probe: &SpeedProbe) -> ApiResp
         burst_bytes: test.map_or(0, |test| to_wire(test.bytes)),
         finished_burst: finished_burst.cast_signed(),
         finished_burst_us: to_wire(finished_burst_us),
+        probation_doublings: report.probation_doublings.count.into(),
+        probation_epoch: report.probation_doublings.epoch.0,
     };
     ApiResponse::SpeedProbe(SpeedProbeResponse {
         report: Some(body),
@@ -128,6 +130,10 @@ pub fn speed_report_from_wire(response: &ApiResponse) -> Option<SpeedReport> {
         }),
         failed_part: failed_part.map(|(part, _)| part),
         is_demoted: body.is_demoted,
+        probation_doublings: ProbationDoublings {
+            epoch: Epoch(body.probation_epoch),
+            count: u8::try_from(body.probation_doublings).unwrap_or(0),
+        },
     })
 }
 
@@ -180,6 +186,10 @@ mod tests {
             finished_burst: Some((14, 15)),
             failed_part: Some(Part::Link),
             is_demoted: true,
+            probation_doublings: ProbationDoublings {
+                epoch: Epoch(16),
+                count: 17,
+            },
         };
         for report in [full, SpeedReport::default()] {
             let mut out = Writer::new();

@@ -57,8 +57,9 @@ impl<S: StateMachine> Node<S> {
     /// Transfers leadership to voter `id`. Completes when this node's status shows the new leader.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if `id` is not a voter. [`Error::Unavailable`] if it is not the leader
-    /// after 10 s, for example because it is down or lagging.
+    /// [`Error::Invalid`] if `id` is not a voter, or has priority -1 in `quorum.leader.priorities`.
+    /// [`Error::Unavailable`] if it is not the leader after 10 s, for example because it is down or
+    /// lagging.
     pub fn transfer_leadership(&self, id: i32) -> Pending<()> {
         self.spawn_admin_call(
             CONCURRENT_CHANGES_MAX,
@@ -181,6 +182,9 @@ async fn retry_leadership_transfer(
                 return Err(Error::Invalid(format!(
                     "node {id} is not a voter. Leadership can only be transferred to a voter"
                 )));
+            }
+            Err(error) if error.error_code() == Some(ErrorCode::POLICY_VIOLATION) => {
+                return Err(Error::Invalid(error.to_string()));
             }
             Err(error) => {
                 *cause = format!("it must be running and caught up with the leader ({error})")

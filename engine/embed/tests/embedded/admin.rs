@@ -1,7 +1,7 @@
 //! Tests the calls that administer and monitor a quorum. None of them needs an async runtime.
 
 use crate::quorum::{Quorum, add, commit, count, counter, leader, metric, when_available};
-use quorate_engine::{Error, Fault, Node};
+use quorate_engine::{Config, Error, Fault, Node, TestQuorum};
 use quorate_testbed::wait_for;
 
 #[test]
@@ -59,6 +59,20 @@ fn any_node_moves_the_leadership_to_any_voter() {
     }
     let stranger = nodes[0].transfer_leadership(7).wait();
     assert!(matches!(stranger, Err(Error::Invalid(_))), "{stranger:?}");
+}
+
+#[test]
+fn voter_with_a_negative_priority_is_refused_as_the_leader() {
+    let configure = |config: Config| config.set("quorum.leader.priorities", "2:-1");
+    let quorum = TestQuorum::start_with(3, || counter(None), configure).unwrap();
+    let node = quorum.node(1);
+    when_available(|| node.transfer_leadership(1)).unwrap();
+    let refused = when_available(|| node.transfer_leadership(2));
+    let names_setting = |text: &str| text.contains("quorum.leader.priorities");
+    assert!(
+        matches!(&refused, Err(Error::Invalid(text)) if names_setting(text)),
+        "{refused:?}"
+    );
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::api::messages::{
 };
 use crate::state::ids::member_id;
 use crate::state::keys::WorkBudget;
+use quorate_engine::client::ErrorCode;
 use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
 
@@ -195,7 +196,10 @@ pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Budg
             .await?
             .end_epoch(target)
             .await
-            .map_err(|error| Error::new(UNAVAILABLE, error))
+            .map_err(|error| match error.error_code() {
+                Some(ErrorCode::POLICY_VIOLATION) => Error::new(FAILED_PRECONDITION, error),
+                _ => Error::new(UNAVAILABLE, error),
+            })
     };
     tokio::time::timeout(QUORUM_TIMEOUT, order)
         .await

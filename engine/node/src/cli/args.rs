@@ -427,7 +427,7 @@ pub(super) struct DescribeArgs {
 The leader delays new appends until the target voter has flushed the whole log, and then resigns in
 favour of that voter. This normally takes milliseconds. If it takes longer than
 controller.quorum.election.timeout.ms, the transfer is abandoned. If quorum.leader.priorities is
-set, leadership may move back later.
+set, leadership may move back later, and a voter with priority -1 is refused.
 
 The command must be able to reach the leader's peer address, even with --bootstrap-server.
 

@@ -6,6 +6,7 @@ use crate::common::{
     batch, read_all, run, stop_and_compare, voters, wait_for,
 };
 use quorate_net::blocking_client::BlockingClient;
+use quorate_raft::PREFERRED_VOTER_REASON;
 use quorate_security::ClientSecurity;
 use quorate_testbed::Voters;
 use quorate_wire::ApiResponse;
@@ -78,6 +79,26 @@ fn transfer_elects_the_requested_voter_without_producer_errors() -> TestResult {
     // A failed record would be missing from the log, and a repeated one would appear twice.
     load.finish().assert_each_once(&read_all(&bootstrap));
     stop_and_compare(&mut voters)?;
+    Ok(())
+}
+
+#[test]
+fn voter_of_last_resort_is_refused_and_hands_over_an_election_that_it_must_win() -> TestResult {
+    let mut voters = voters(3).setting("quorum.leader.priorities=3:-1").start()?;
+    ensure_leader(&voters, 1);
+    wait_for("a refusal that names the setting", || {
+        let refused = transfer(&voters, 3);
+        (refused.stderr.contains("quorum.leader.priorities")).then_some(())
+    });
+    // Only voter 3 has this record once voter 1 is gone, so voter 2 cannot be elected.
+    voters.stop(2)?;
+    voters.append("needed\n")?;
+    voters.kill(1)?;
+    voters.restart(2)?;
+    voters.wait_for_log(3, &[PREFERRED_VOTER_REASON]);
+    wait_for("voter 2 leads", || {
+        (voters.try_leader()?.leader_id == 2).then_some(())
+    });
     Ok(())
 }
 

@@ -86,10 +86,10 @@ impl Raft {
     }
 
     /// Postpones this follower's [early pre-vote](crate#early-pre-vote) after it granted one to
-    /// another replica, to avoid a split vote.
+    /// another replica, to avoid a split vote. An election that is already postponed stays so.
     pub(crate) fn postpone_early_pre_vote(&mut self, now: Instant) {
         if matches!(&self.state, State::Follower(follower)
-            if follower.early_pre_vote.deadline.is_some())
+            if follower.early_pre_vote.deadline.is_some() && !follower.has_postponed_election)
         {
             self.schedule_early_pre_vote(now, 1);
         }

@@ -191,7 +191,10 @@ impl Raft {
             State::Follower(follower) => {
                 let is_silent = follower.fetch_deadline <= now
                     && !self.has_planted_bug(Mutant::ObserverWaitsForEver);
-                let is_gone = is_silent || follower.early_pre_vote.is_leader_presumed_dead;
+                // Postponing an election moves the fetch deadline, although the leader is gone.
+                let is_gone = is_silent
+                    || follower.has_postponed_election
+                    || follower.early_pre_vote.is_leader_presumed_dead;
                 !follower.has_fetched || follower.leader_resigned || is_gone
             }
             _ => true,

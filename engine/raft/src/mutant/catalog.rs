@@ -126,6 +126,10 @@ pub enum Mutant {
     CandidateImpatient,
     /// A leader hands over to any voter that is faster at the moment.
     LeaderFlaps,
+    /// A demoted voter cannot replace a slow leader, however long it has been healthy.
+    RecoveredVoterIgnored,
+    /// The time for which a demoted voter must be healthy does not grow after a useless transfer.
+    ProbationNeverGrows,
     /// Replicas trust that an epoch is used only once, even after a rollback of all voters.
     RollbackIgnored,
     /// A new node joins a quorum under a host name that it does not list.

@@ -206,6 +206,11 @@ impl Progress {
         self.last_fetch.is_some_and(|at| now.ms_since(at) < ms)
     }
 
+    /// Returns whether the replica has had the leader's whole log in the last `ms`.
+    pub(crate) fn has_caught_up_within(&self, now: Instant, ms: u64) -> bool {
+        self.last_caught_up.is_some_and(|at| now.ms_since(at) < ms)
+    }
+
     /// Returns whether bytes of a large response have reached the replica in the last `ms`.
     pub(crate) fn has_received_within(&self, now: Instant, ms: u64) -> bool {
         self.last_delivery_at

@@ -47,8 +47,8 @@ pub(crate) struct Follower {
     /// Whether the leader has resigned. If so, pre-votes are granted, and its responses no longer
     /// restart the fetch timer.
     pub(crate) leader_resigned: bool,
-    /// Whether this follower has already postponed an election because its disk is full. It does so
-    /// only once after each contact with the leader.
+    /// Whether this follower has already postponed an election, or must not do so. It postpones at
+    /// most once after each contact with the leader.
     pub(crate) has_postponed_election: bool,
     /// The state for starting an early pre-vote if the leader appears dead.
     pub(crate) early_pre_vote: EarlyPreVote,
@@ -178,10 +178,13 @@ impl Raft {
                 .next_below(self.config.election_early_jitter_ms + 1),
             _ => successor_backoff_ms(place, preferred.len(), max_ms),
         };
+        // A leader names a last resort first if no other voter can take over.
+        let is_needed = place == Some(0) && self.is_last_resort(self.local_id());
         match &mut self.state {
             State::Follower(follower) => {
                 follower.leader_resigned = true;
                 follower.fetch_deadline = now.plus_ms(pause);
+                follower.has_postponed_election |= is_needed;
             }
             State::Prospective(prospective) => prospective.leader_resigned = true,
             _ => {}
@@ -192,9 +195,10 @@ impl Raft {
     /// asked for a pre-vote after the leader resigned or died. Waiting for that replica would be
     /// pointless.
     pub(crate) fn preempt_lagging_candidate(&mut self, now: Instant) {
+        let is_last_resort = self.is_last_resort(self.local_id());
         match &mut self.state {
             State::Follower(follower) => {
-                if follower.leader_resigned {
+                if follower.leader_resigned || follower.has_postponed_election {
                     follower.fetch_deadline = follower.fetch_deadline.min(now);
                     follower.has_postponed_election = true;
                 }
@@ -202,6 +206,7 @@ impl Raft {
                     || follower.silence_timer.is_silent && self.voter_without_pre_vote.is_none()
                 {
                     follower.early_pre_vote.deadline = Some(now);
+                    follower.has_postponed_election |= is_last_resort;
                 }
             }
             State::Resigned(resigned) if !resigned.leaves_election_to_successors => {

@@ -66,6 +66,9 @@ impl Raft {
             }
             _ => {}
         }
+        if let Some((TransferCause::Speed, successor)) = cause {
+            self.on_resigning_for_speed(now, successor);
+        }
         let unchanged = *self.election_state();
         self.enter_role(State::Resigned(resigned), unchanged, None, reason, out);
     }

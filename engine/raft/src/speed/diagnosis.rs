@@ -7,7 +7,7 @@
 //!   A voter is blamed only if all of its links are slow, and some other link is not.
 
 use super::report::{Part, SpeedReport};
-use super::survey::Survey;
+use super::survey::{LiveVoters, Survey};
 use super::{LASTING_MS, NOTICEABLE_DELAY_US, Persistence, is_much_slower};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -60,11 +60,27 @@ impl Diagnosis {
     /// Returns the part of voter `id` that has been slow for most of the time that counts. A link
     /// to one other voter is included.
     pub(crate) fn suspected_part_of(&self, id: NodeId) -> Option<Part> {
-        let mut suspects = self.suspects.iter();
-        let found = suspects.find(|((_, one, other), (slow, _))| {
-            [one, other].contains(&&id) && slow.remaining_ms() < LASTING_MS / 2
-        });
-        found.map(|((part, ..), _)| *part)
+        let mut suspects = self.likely_suspects();
+        let found = suspects.find(|(_, one, other)| [*one, *other].contains(&id));
+        found.map(|(part, ..)| part)
+    }
+
+    /// Returns whether voter `id` has no slow CPU or disk, and reaches a majority over links that
+    /// are not slow. So its link to a sick leader does not count against it.
+    pub(crate) fn is_healthy(&self, id: NodeId, voters: &LiveVoters) -> bool {
+        let is_sound = |other: NodeId| {
+            let ends = (id.min(other), id.max(other));
+            !self.likely_suspects().any(|(_, a, b)| (a, b) == ends)
+        };
+        let reached = voters.ids.iter().filter(|other| is_sound(**other));
+        is_sound(id) && reached.count() >= voters.majority
+    }
+
+    /// Returns the subjects that have been slow for most of the time that counts.
+    fn likely_suspects(&self) -> impl Iterator<Item = Subject> {
+        let suspects = self.suspects.iter();
+        let likely = suspects.filter(|(_, (slow, _))| slow.remaining_ms() < LASTING_MS / 2);
+        likely.map(|(subject, _)| *subject)
     }
 
     pub(crate) fn name_failing_leader(&mut self, id: NodeId, until: Instant) {

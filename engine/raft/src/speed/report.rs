@@ -51,6 +51,18 @@ pub struct SpeedReport {
     /// Whether this voter is demoted because it was too slow as a leader. Its EndQuorumEpoch says
     /// so too, but a bad link may deliver that only after the next election.
     pub is_demoted: bool,
+    /// The newest number of doublings that this voter knows.
+    pub probation_doublings: ProbationDoublings,
+}
+
+/// How often the time has doubled for which a demoted voter must be healthy before it may take
+/// over. Of two values, the greater one is the newer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProbationDoublings {
+    /// The epoch whose leader has set the number.
+    pub epoch: Epoch,
+    /// The number of doublings.
+    pub count: u8,
 }
 
 /// The speed of a voter's own CPU and disk.

@@ -10,9 +10,9 @@
 //!    gets is loaded, and its waits count for the candidate too, unless the candidate has a larger
 //!    quota. Traffic can fill a link in the same way, so the candidate must pass a burst test: it
 //!    has to send the leader's traffic of 100 ms within 50 ms, again and again.
-//! 4. The last transfer has helped. Some load shows in no measurement, such as clients that follow
-//!    the leader to another listener. So while its predecessor is demoted, a leader moves only if
-//!    it was fast at first.
+//! 4. A candidate on `probation` has passed it, and would commit five times as fast. A demoted
+//!    voter is on probation. So is every voter if the last transfer has not helped, because some
+//!    load shows in no measurement, such as clients that follow the leader to another listener.
 //!
 //! An operator outranks distance. The shortest round trip of each link is ignored if the leader has
 //! the higher priority. After a transfer by hand, it is ignored up to its value at that time. Lost
@@ -20,7 +20,7 @@
 
 use super::report::{BURST_BYTES_MAX, BurstTest, CpuUsage};
 use super::survey::{LiveVoters, Survey};
-use super::{Persistence, is_much_slower};
+use super::{Persistence, is_five_times_slower, is_much_slower};
 use crate::node_map::NodeMap;
 use alloc::vec::Vec;
 use quorate_types::{Instant, NodeId};
@@ -55,6 +55,15 @@ const OPERATOR_CHOICE_MEASURED_MS: u64 = 3_000;
 pub(crate) struct Candidate {
     pub(crate) id: NodeId,
     pub(crate) has_lower_priority: bool,
+    pub(crate) trust: Trust,
+}
+
+/// How far the leader trusts that a candidate would stay as fast as it measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trust {
+    Full,
+    PassedProbation,
+    OnProbation,
 }
 
 /// What the leader knows at the end of a period of measurement.
@@ -69,8 +78,6 @@ pub(crate) struct Situation<'a> {
     pub(crate) voters: &'a LiveVoters,
     /// The voters that may take over, best first.
     pub(crate) candidates: &'a [Candidate],
-    /// Whether another voter has recently been too slow as the leader.
-    pub(crate) has_demoted_voter: bool,
     pub(crate) peak_traffic_bytes: u64,
     /// Each follower with the number and the duration in µs of its last burst test.
     pub(crate) finished_bursts: &'a [(NodeId, (u64, u64))],
@@ -139,6 +146,16 @@ impl FastestLeaderRule {
         };
     }
 
+    /// Returns for how long no candidate has had an advantage.
+    pub(crate) fn fast_for_ms(&self) -> u64 {
+        self.fast_for_ms
+    }
+
+    /// Returns whether this leader has shown that slowness does not come with the leadership.
+    pub(crate) fn has_been_fast(&self) -> bool {
+        self.has_been_fast
+    }
+
     /// Returns the test that the followers should run.
     pub(crate) fn wanted_burst(&self) -> Option<BurstTest> {
         match self.preparation? {
@@ -152,11 +169,9 @@ impl FastestLeaderRule {
         self.update_advantages(situation);
         self.record_fast_time(situation.period_ms);
         let now = situation.now;
-        let may_move = self.has_been_fast || !situation.has_demoted_voter;
         let is_nearly_due = |candidate: &&Candidate| {
-            may_move
-                && self.remaining_ms(now, candidate.id) <= BURST_LEAD_MS
-                && self.is_much_faster(situation.smoothed, situation.voters, candidate)
+            self.remaining_ms(now, candidate.id) <= BURST_LEAD_MS
+                && self.is_worth_a_transfer(situation, candidate)
         };
         let faster: Vec<&Candidate> = situation.candidates.iter().filter(is_nearly_due).collect();
         let suits_clients = |id: &NodeId| self.suits_nearby_clients(situation, *id);
@@ -236,14 +251,34 @@ impl FastestLeaderRule {
         self.advantages.retain(|_, advantage| advantage.held_ms > 0);
     }
 
-    /// Returns whether `candidate` would commit much faster than the leader, leaving out the
-    /// distances that the operator has accepted.
+    fn is_worth_a_transfer(&self, situation: &Situation, candidate: &Candidate) -> bool {
+        let latencies = self.commit_latencies_us(situation.smoothed, situation.voters, candidate);
+        latencies.is_some_and(|(own, other)| match candidate.trust {
+            Trust::Full => is_much_slower(own, other),
+            Trust::PassedProbation => is_five_times_slower(own, other),
+            Trust::OnProbation => false,
+        })
+    }
+
+    /// Returns whether `candidate` would commit much faster than the leader.
     pub(crate) fn is_much_faster(
         &self,
         survey: &Survey,
         voters: &LiveVoters,
         candidate: &Candidate,
     ) -> bool {
+        let latencies = self.commit_latencies_us(survey, voters, candidate);
+        latencies.is_some_and(|(own, other)| is_much_slower(own, other))
+    }
+
+    /// Returns the commit latencies of the leader and of `candidate`, leaving out the distances
+    /// that the operator has accepted.
+    fn commit_latencies_us(
+        &self,
+        survey: &Survey,
+        voters: &LiveVoters,
+        candidate: &Candidate,
+    ) -> Option<(u64, u64)> {
         let accepted_us = |id: NodeId| {
             let distance_us = survey.link(self.leader, id).unwrap_or_default().shortest_us;
             match self.chosen_distances_us.get(&id) {
@@ -254,8 +289,7 @@ impl FastestLeaderRule {
             }
         };
         let own_us = survey.least_commit_us(self.leader, voters, accepted_us);
-        let other_us = self.commit_us_under_load(survey, voters, candidate.id);
-        matches!((own_us, other_us), (Some(own), Some(other)) if is_much_slower(own, other))
+        own_us.zip(self.commit_us_under_load(survey, voters, candidate.id))
     }
 
     /// Returns the commit latency of `candidate` once it has the leader's load.

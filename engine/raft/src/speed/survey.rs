@@ -3,8 +3,8 @@
 //! A request waits until the leader's process runs, and then until a majority has flushed it. Each
 //! follower adds its link, its own wait for a CPU, and its flush.
 
-use super::NOTICEABLE_DELAY_US;
 use super::report::{NodeSpeed, RoundTrip, SpeedReport};
+use super::{NOTICEABLE_DELAY_US, is_five_times_slower};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use quorate_types::NodeId;
@@ -110,6 +110,18 @@ impl Survey {
         let times = voters.ids.iter();
         let times = times.filter_map(|id| self.acknowledgement_us(candidate, *id));
         Some(own.stall_us + time_of_majority(times, voters)?.max(own.flush_us))
+    }
+
+    /// Returns whether `candidate` would commit five times as fast as `leader`.
+    pub(crate) fn is_five_times_faster(
+        &self,
+        candidate: NodeId,
+        leader: NodeId,
+        voters: &LiveVoters,
+    ) -> bool {
+        let slow_us = self.least_commit_us(leader, voters, |_| 0);
+        let both = slow_us.zip(self.assured_commit_us(candidate, voters));
+        both.is_some_and(|(slow_us, fast_us)| is_five_times_slower(slow_us, fast_us))
     }
 }
 

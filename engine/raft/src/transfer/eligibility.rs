@@ -4,6 +4,7 @@
 //! safe. The driver reports the local conditions, and demotions result from leadership transfers.
 
 use crate::node_map::NodeMap;
+use crate::transfer::priority::LastResortBackoff;
 use crate::transfer::trouble::{DiskTrouble, OffsetRange, Severity};
 use core::mem::replace;
 use quorate_types::{Instant, NodeId, VoterSet};
@@ -47,6 +48,7 @@ pub(crate) struct LeaderEligibility {
     leader_failures: NodeMap<Instant>,
     /// The successor of a priority-based leadership transfer, until the next leader is known.
     expected_successor: Option<NodeId>,
+    pub(super) last_resort_backoff: LastResortBackoff,
 }
 
 impl LeaderEligibility {
@@ -61,6 +63,7 @@ impl LeaderEligibility {
             silent_leader: None,
             leader_failures: NodeMap::new(),
             expected_successor: None,
+            last_resort_backoff: LastResortBackoff::default(),
         }
     }
 

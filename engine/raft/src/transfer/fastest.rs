@@ -12,8 +12,9 @@ use crate::rng::Rng;
 use crate::roles::leader::Leader;
 use crate::speed::diagnosis::{Diagnosis, SlowPart};
 use crate::speed::meter::SpeedMeter;
+use crate::speed::probation::{Health, Probation};
 use crate::speed::report::{HostLoad, NodeSpeed, OutgoingProbe, Part, SpeedProbe, SpeedReport};
-use crate::speed::rule::{Candidate, FastestLeaderRule, Situation, Verdict};
+use crate::speed::rule::{Candidate, FastestLeaderRule, Situation, Trust, Verdict};
 use crate::speed::survey::{LiveVoters, Survey};
 use crate::transfer::TransferCause;
 use crate::transfer::eligibility::LOWERED_PRIORITY_DURATION_MS;
@@ -50,6 +51,7 @@ pub(crate) struct SpeedState {
     meter: SpeedMeter,
     smoothed: Survey,
     diagnosis: Diagnosis,
+    probation: Probation,
     /// Whether the measurements influence who leads (`quorum.leader.prefer.fastest`).
     prefers_fastest: bool,
     /// The part for which this replica has given up its leadership, and until when it says so.
@@ -68,6 +70,7 @@ impl Raft {
             meter: SpeedMeter::new(now, id, rng),
             smoothed: Survey::default(),
             diagnosis: Diagnosis::default(),
+            probation: Probation::new(),
             prefers_fastest,
             failed_part: None,
             operator_choice: None,
@@ -138,7 +141,10 @@ impl Raft {
     pub fn on_speed_report(&mut self, now: Instant, number: u64, report: Option<SpeedReport>) {
         let history_id = self.history_id().id;
         let report = report.filter(|report| report.history_id == history_id);
+        let doublings = report.as_ref().map(|report| report.probation_doublings);
+        let doublings = doublings.filter(|doublings| doublings.epoch <= self.epoch());
         if let Some(speed) = &mut self.speed {
+            speed.probation.learn(doublings.unwrap_or_default());
             speed.meter.on_outcome(now, number, report);
         }
     }
@@ -178,6 +184,7 @@ impl Raft {
             },
             failed_part: failed_part.map(|(part, _)| part),
             is_demoted: (self.leader_eligibility).has_lowered_priority(now, self.local_id()),
+            probation_doublings: speed.probation.doublings(),
             ..speed.meter.own_report(now)
         })
     }
@@ -191,6 +198,7 @@ impl Raft {
         let latest = Survey::from_reports(&reports);
         speed.smoothed.smooth_towards(&latest);
         (speed.diagnosis).update(now, period_ms, &reports, &latest, &speed.smoothed);
+        self.update_probation(period_ms);
         let verdict = self.apply_fastest_rule(now, period_ms, &latest);
         if let Some(speed) = &mut self.speed {
             speed.meter.begin_period(now);
@@ -202,6 +210,74 @@ impl Raft {
             && self.first_quickly_elected(now, &[successor]).is_some()
         {
             self.begin_transfer(now, successor, TransferCause::Speed, None, out);
+        }
+    }
+
+    /// Counts a period towards the probation of each other voter. A voter with a slow part counts
+    /// as healthy while it would be five times as fast as the leader, or a small defect that all
+    /// voters share would keep a very slow leader in office.
+    fn update_probation(&mut self, period_ms: u64) {
+        let (leader_id, epoch) = (self.leader_id(), self.epoch());
+        let others = Vec::from_iter(self.other_voters());
+        let (local_id, majority) = (self.local_id(), self.voters().majority());
+        let Some(speed) = self.speed.as_deref_mut() else {
+            return;
+        };
+        let survey = &speed.smoothed;
+        let ids = others.iter().copied().chain([local_id]);
+        let measured = LiveVoters {
+            ids: ids.filter(|id| survey.node(*id).is_some()).collect(),
+            majority,
+        };
+        let health_of = |id: NodeId| {
+            let outruns = |leader| survey.is_five_times_faster(id, leader, &measured);
+            if leader_id == Some(id) {
+                Health::Unproven
+            } else if !measured.ids.contains(&id) || measured.ids.len() < majority {
+                Health::Unmeasured
+            } else if speed.diagnosis.is_healthy(id, &measured) || leader_id.is_some_and(outruns) {
+                Health::Healthy
+            } else {
+                Health::Unproven
+            }
+        };
+        let health = Vec::from_iter(others.iter().map(|id| (*id, health_of(*id))));
+        speed.probation.record_period(period_ms, &health);
+        if let State::Leader(leader) = &self.state {
+            let fast_for_ms = leader.transfer_state.fastest_rule.fast_for_ms();
+            speed.probation.on_leader_fast(epoch, fast_for_ms);
+        }
+    }
+
+    /// Returns how far this leader trusts the measurements of voter `id`. While another voter is
+    /// demoted, a leader that has never been fast suspects a load that follows the leadership.
+    fn trust_in(&self, now: Instant, leader: &Leader, id: NodeId) -> Trust {
+        let Some(speed) = &self.speed else {
+            return Trust::Full;
+        };
+        let has_been_fast = leader.transfer_state.fastest_rule.has_been_fast();
+        let has_demoted_voter = speed.meter.peer_reports(now).any(|one| one.is_demoted);
+        let led_ms = now.ms_since(leader.leading_since);
+        if !self.is_demoted(now, id) && (has_been_fast || !has_demoted_voter) {
+            Trust::Full
+        } else if speed.probation.has_passed(id, led_ms, has_been_fast)
+            && !self.has_planted_bug(Mutant::RecoveredVoterIgnored)
+        {
+            Trust::PassedProbation
+        } else {
+            Trust::OnProbation
+        }
+    }
+
+    /// Doubles the probation if this leader's transfer to `successor` relies on it.
+    pub(crate) fn on_resigning_for_speed(&mut self, now: Instant, successor: NodeId) {
+        let epoch = self.epoch();
+        if let State::Leader(leader) = &self.state
+            && self.trust_in(now, leader, successor) != Trust::Full
+            && !self.has_planted_bug(Mutant::ProbationNeverGrows)
+            && let Some(speed) = &mut self.speed
+        {
+            speed.probation.double(epoch);
         }
     }
 
@@ -228,7 +304,6 @@ impl Raft {
         {
             rule.on_chosen_by_operator(leader.leading_since);
         }
-        let has_demoted_voter = speed.meter.peer_reports(now).any(|one| one.is_demoted);
         let reports = speed.meter.peer_reports(now);
         let finished_bursts = reports.filter_map(|one| Some((one.node, one.finished_burst?)));
         rule.decide(&Situation {
@@ -238,7 +313,6 @@ impl Raft {
             smoothed: &speed.smoothed,
             voters: &voters,
             candidates: &candidates,
-            has_demoted_voter,
             peak_traffic_bytes: speed.meter.peak_traffic_bytes(),
             finished_bursts: &Vec::from_iter(finished_bursts),
         })
@@ -299,17 +373,21 @@ impl Raft {
                 .voters
                 .get(id)
                 .is_some_and(Progress::is_building_key_index);
-            !lacks_index
-                && (!self.is_demoted(now, *id) || self.has_planted_bug(Mutant::LeaderFlaps))
+            !lacks_index && self.may_choose_as_successor(*id)
         });
         // The length of a log changes with each commit, and the transfer waits for it anyway.
         ids.sort_by_key(|id| {
-            let preference = core::cmp::Reverse(hand_over.priority(*id));
-            (preference, self.speed_rank(now, leader, *id))
+            let priority = core::cmp::Reverse(hand_over.priority(*id));
+            (
+                priority,
+                self.is_demoted(now, *id),
+                self.speed_rank(now, leader, *id),
+            )
         });
         let candidate = |id: NodeId| Candidate {
             id,
             has_lower_priority: hand_over.priority(id) < own_priority,
+            trust: self.trust_in(now, leader, id),
         };
         ids.into_iter().map(candidate).collect()
     }
@@ -338,6 +416,7 @@ impl Raft {
         let own = Candidate {
             id: self.local_id(),
             has_lower_priority: true,
+            trust: Trust::Full,
         };
         let voters = self.live_voters(now, leader);
         FastestLeaderRule::new(id, now).is_much_faster(&speed.smoothed, &voters, &own)

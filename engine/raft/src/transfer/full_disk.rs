@@ -81,6 +81,7 @@ impl Raft {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let committed = self.committed_offset;
         let severity = self.disk_trouble().severity();
+        let hand_over = &self.config.hand_over;
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -95,11 +96,13 @@ impl Raft {
             voter.disk_problems.severity() < severity
                 && !voter.is_ineligible_to_lead()
                 && voter.has_fetched_within(now, fetch_timeout_ms)
-                && voter.flushed_end_offset >= committed
+                && (voter.flushed_end_offset >= committed
+                    || voter.has_caught_up_within(now, fetch_timeout_ms))
         });
         let successor = successor.max_by_key(|voter| {
             (
                 Reverse(voter.disk_problems.severity()),
+                !hand_over.is_last_resort(voter.key.id),
                 !voter.is_building_key_index(),
                 voter.flushed_end_offset,
                 Reverse(voter.key),
@@ -134,15 +137,21 @@ impl Raft {
         self.begin_transfer(now, successor, cause, None, out);
     }
 
-    /// Postpones the election of a follower with a full disk once, so that a voter with free space
-    /// goes first. Returns whether it was postponed.
+    /// Returns whether this replica lets other voters start their elections first, because its disk
+    /// is full or it is a last resort.
+    pub(crate) fn campaigns_late(&self) -> bool {
+        self.is_disk_full() || self.is_last_resort(self.local_id())
+    }
+
+    /// Postpones the election of a follower that [campaigns late](Self::campaigns_late) once.
+    /// Returns whether it was postponed.
     pub(crate) fn postpone_election(&mut self, now: Instant) -> bool {
         let pause_ms = self.config.election_timeout_ms.saturating_mul(2);
-        let is_full = self.is_disk_full();
+        let campaigns_late = self.campaigns_late();
         let State::Follower(follower) = &mut self.state else {
             return false;
         };
-        if !is_full || follower.has_postponed_election {
+        if !campaigns_late || follower.has_postponed_election {
             return false;
         }
         follower.has_postponed_election = true;

@@ -66,12 +66,12 @@ impl Raft {
         let own_severity = self.disk_trouble().severity();
         let is_better = |key: &ReplicaKey| {
             leader.voters.get(&key.id).is_some_and(|voter| {
-                let is_recent = |at| now.ms_since(at) < fetch_timeout_ms;
                 !voter.is_building_key_index()
+                    && self.may_choose_as_successor(key.id)
                     && !voter.is_ineligible_to_lead()
                     && voter.disk_problems.severity() <= own_severity
                     && voter.is_live(now, fetch_timeout_ms)
-                    && voter.last_caught_up.is_some_and(is_recent)
+                    && voter.has_caught_up_within(now, fetch_timeout_ms)
             })
         };
         // Starting a transfer would abort the one in progress, which may be an operator's.

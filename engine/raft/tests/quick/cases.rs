@@ -40,7 +40,11 @@ fn deliver_all(cluster: &mut Cluster) {
 
 /// Runs the cluster for up to `ms`, stopping after the first step at which `is_over` returns true.
 /// Returns the elapsed milliseconds.
-fn run_for(cluster: &mut Cluster, ms: u64, mut is_over: impl FnMut(&mut Cluster) -> bool) -> u64 {
+pub fn run_for(
+    cluster: &mut Cluster,
+    ms: u64,
+    mut is_over: impl FnMut(&mut Cluster) -> bool,
+) -> u64 {
     for step in 0..ms / STEP_MS {
         let all: Vec<NodeId> = cluster.nodes.keys().copied().collect();
         for id in all {

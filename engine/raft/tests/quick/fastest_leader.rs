@@ -15,13 +15,16 @@ struct MeasuredLoad {
     round_trips: RoundTrips,
     /// The voters that respond to probes. The others are Kafka nodes.
     reporting_voters: &'static [NodeId],
-    demoted_voter: Option<NodeId>,
+    demoted_voters: &'static [NodeId],
+    probation_doublings: ProbationDoublings,
+    /// The time for which the followers wait for a CPU.
+    stall_us: u64,
     /// The probes in flight, with the times of their responses.
     probes: Vec<(OutgoingProbe, Instant)>,
 }
 
 impl MeasuredLoad {
-    fn new(priorities: &[(NodeId, u32)], round_trips: RoundTrips, prefers_fastest: bool) -> Self {
+    fn new(priorities: &[(NodeId, i32)], round_trips: RoundTrips, prefers_fastest: bool) -> Self {
         let mut load = Load::new(
             priorities,
             [0, round_trips[0], round_trips[1]].map(distance),
@@ -34,7 +37,9 @@ impl MeasuredLoad {
             load,
             round_trips,
             reporting_voters: &[2, 3],
-            demoted_voter: None,
+            demoted_voters: &[],
+            probation_doublings: ProbationDoublings::default(),
+            stall_us: 0,
             probes: Vec::new(),
         }
     }
@@ -67,7 +72,12 @@ impl MeasuredLoad {
             history_id: of_leader.history_id,
             round_trips: others.filter(|id| *id != node).map(round_trip).collect(),
             finished_burst: of_leader.wanted_burst.map(|test| (test.number, 0)),
-            is_demoted: self.demoted_voter == Some(node),
+            is_demoted: self.demoted_voters.contains(&node),
+            probation_doublings: self.probation_doublings,
+            speed: NodeSpeed {
+                stall_us: self.stall_us,
+                ..NodeSpeed::default()
+            },
             ..SpeedReport::default()
         };
         self.reporting_voters.contains(&node).then_some(report)
@@ -144,10 +154,62 @@ fn distant_leader_stays_if_an_operator_has_chosen_it() {
 #[test]
 fn voter_that_reports_its_demotion_does_not_get_the_leadership_back() {
     let mut quorum = MeasuredLoad::new(&[(2, 1)], [0; 3], true);
-    quorum.demoted_voter = Some(2);
-    assert_eq!(quorum.run(60), None);
+    quorum.demoted_voters = &[2];
+    assert_eq!(quorum.run(30), None);
     quorum.round_trips = FAR_LEADER;
-    assert_eq!(quorum.run(30), Some(3));
+    assert_eq!(quorum.run(20), Some(3));
+}
+
+/// Returns a leader whose followers are both demoted.
+fn among_demoted_voters(priorities: &[(NodeId, i32)]) -> MeasuredLoad {
+    let mut quorum = MeasuredLoad::new(priorities, [0; 3], true);
+    quorum.demoted_voters = &[2, 3];
+    quorum
+}
+
+#[test]
+fn demoted_voter_replaces_a_slow_leader_a_minute_after_it_has_recovered() {
+    let mut quorum = among_demoted_voters(&[]);
+    quorum.stall_us = 50_000;
+    assert_eq!(quorum.run(70), None);
+    (quorum.stall_us, quorum.round_trips) = (0, FAR_LEADER);
+    assert_eq!(quorum.run(55), None);
+    assert!(quorum.run(25).is_some());
+    let probe = SpeedProbe::default();
+    let leader = &mut quorum.load.leader;
+    let report = leader.raft.on_speed_probe(leader.now, &probe).unwrap();
+    assert_eq!(report.probation_doublings.count, 1);
+}
+
+#[test]
+fn small_defect_of_the_demoted_voters_does_not_keep_a_very_slow_leader() {
+    let mut quorum = among_demoted_voters(&[]);
+    quorum.stall_us = 25_000;
+    assert_eq!(quorum.run(30), None);
+    quorum.round_trips = [500, 500, 0];
+    assert!(quorum.run(90).is_some());
+}
+
+#[test]
+fn leader_that_was_never_fast_waits_twice_as_long_for_each_useless_transfer() {
+    for (count, seconds) in [(0, 60), (1, 120), (2, 240)] {
+        let mut quorum = MeasuredLoad::new(&[], FAR_LEADER, true);
+        quorum.demoted_voters = &[2];
+        let epoch = Epoch(1);
+        quorum.probation_doublings = ProbationDoublings { epoch, count };
+        assert_eq!(quorum.run(seconds), None);
+        assert_eq!(quorum.run(15), Some(3));
+    }
+}
+
+#[test]
+fn slow_leader_waits_for_a_demoted_voter_instead_of_choosing_a_last_resort() {
+    let mut quorum = MeasuredLoad::new(&[(3, -1)], [0; 3], true);
+    quorum.demoted_voters = &[2];
+    assert_eq!(quorum.run(25), None);
+    quorum.round_trips = FAR_LEADER;
+    assert_eq!(quorum.run(30), None);
+    assert_eq!(quorum.run(30), Some(2));
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod history;
 mod hostile;
 mod identity;
 mod keep_alives;
+mod last_resort;
 mod pipeline;
 mod random;
 mod replica;

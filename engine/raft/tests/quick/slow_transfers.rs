@@ -53,7 +53,7 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn new(priorities: &[(NodeId, u32)], paces: [Pace; 3]) -> Self {
+    pub fn new(priorities: &[(NodeId, i32)], paces: [Pace; 3]) -> Self {
         let mut config = config(1, &[1, 2, 3]);
         config.hand_over.priorities = priorities.to_vec();
         config.hand_over.term_min_ms = TERM_MIN_MS;
@@ -272,6 +272,23 @@ fn leader_with_a_slow_disk_hands_over_only_if_the_other_voters_can_vote_quickly(
         load.writers[1].pace = HEALTHY;
         assert!(load.run(60_000).is_some(), "{flush_ms} ms");
     }
+}
+
+#[test]
+fn leader_with_a_slow_disk_does_not_choose_a_last_resort() {
+    let mut load = Load::new(&[(2, -1), (3, -1)], [disk(200), HEALTHY, HEALTHY]);
+    assert_eq!(load.run(30_000), None);
+    let mut load = Load::new(&[(2, -1)], [disk(200), HEALTHY, HEALTHY]);
+    assert_eq!(load.run(30_000), Some(3));
+}
+
+#[test]
+fn leader_with_a_damaged_log_waits_for_a_distant_voter_instead_of_choosing_a_last_resort() {
+    let mut load = Load::new(&[(2, -1)], [HEALTHY, HEALTHY, distance(80)]);
+    assert_eq!(load.run(1_000), None);
+    let (first, end) = (Offset(0), Offset(1));
+    (load.leader).act(|raft, now, out| raft.on_log_damaged(now, OffsetRange { first, end }, out));
+    assert_eq!(load.run(2_000), Some(3));
 }
 
 #[test]

@@ -9,7 +9,7 @@ const STEP_MS: u64 = 100;
 const TERM_MIN_MS: u64 = 500;
 
 /// Creates voter 1 of three, with the given leader priorities.
-fn voter(priorities: &[(NodeId, u32)]) -> Replica {
+fn voter(priorities: &[(NodeId, i32)]) -> Replica {
     let mut config = config(1, &[1, 2, 3]);
     config.hand_over.priorities = priorities.to_vec();
     config.hand_over.term_min_ms = TERM_MIN_MS;
@@ -85,6 +85,52 @@ fn leader_with_a_full_disk_keeps_leading_until_a_successor_is_eligible() {
 fn priority_transfer_skips_a_voter_that_is_ineligible_to_lead() {
     let mut leader = voter(&[(2, 9), (3, 5)]).elected();
     assert_eq!(run(&mut leader, 10_000, &[2, 3], &[2]), Some(3));
+}
+
+#[test]
+fn leader_that_cannot_go_on_chooses_a_last_resort_only_if_no_other_voter_can_lead() {
+    let causes: [fn(&mut Replica); 4] = [
+        |leader| leader.act(Raft::shutdown),
+        |leader| leader.act(|raft, now, out| raft.on_disk_room(now, false, out)),
+        |leader| {
+            let (first, end) = (Offset(0), Offset(1));
+            leader.act(|raft, now, out| raft.on_log_damaged(now, OffsetRange { first, end }, out));
+        },
+        // The leader's disk has stalled, which takes a fetch timeout to detect.
+        |_| {},
+    ];
+    for (number, cause) in causes.into_iter().enumerate() {
+        for (locked, successor) in [(&[][..], 3), (&[3], 2)] {
+            let mut leader = voter(&[(2, -1)]);
+            leader.is_stalled = number == 3;
+            let mut leader = leader.elected();
+            assert_eq!(run(&mut leader, STEP_MS, &[2, 3], locked), None);
+            cause(&mut leader);
+            let named = run(&mut leader, 10_000, &[2, 3], locked);
+            assert_eq!(named, Some(successor), "cause {number}");
+        }
+    }
+}
+
+#[test]
+fn leader_without_a_key_index_does_not_choose_a_last_resort() {
+    let mut leader = voter(&[(2, -1)]).elected();
+    leader.act(|raft, now, _| raft.set_building_key_index(now, true));
+    assert_eq!(run_while_building(&mut leader, 10_000, &[3]), None);
+    assert_eq!(run_while_building(&mut leader, 1_000, &[]), Some(3));
+}
+
+#[test]
+fn last_resort_leads_until_another_voter_can_even_without_a_key_index() {
+    let mut leader = voter(&[(1, -1)]).elected();
+    assert_eq!(run(&mut leader, 10_000, &[2, 3], &[2, 3]), None);
+    assert!(run_while_building(&mut leader, 500, &[2, 3]).is_some());
+}
+
+#[test]
+fn leader_stays_if_all_voters_are_last_resorts() {
+    let mut leader = voter(&[(1, -1), (2, -1), (3, -1)]).elected();
+    assert_eq!(run(&mut leader, 10_000, &[2, 3], &[]), None);
 }
 
 #[test]

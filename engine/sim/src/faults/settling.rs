@@ -12,10 +12,10 @@ use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::node_index_to_id;
 use quorate_raft::Epoch;
 
-const DURATION: Nanos = 15 * 60 * S;
+pub(super) const DURATION: Nanos = 15 * 60 * S;
 
 /// The time after the end of the shortest term within which a sick leader must be replaced.
-const REPLACED_WITHIN: Nanos = 30 * S;
+pub(super) const REPLACED_WITHIN: Nanos = 30 * S;
 
 /// Which voters get a defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -251,16 +251,17 @@ impl World {
         !self.is_priority_transfer_pending() && self.is_leader_established()
     }
 
-    /// Returns whether the preferred leader is a voter but another node leads. The preferred node
-    /// may only just have become a voter.
+    /// Returns whether the preferred leader is a voter but another node leads, or a last resort
+    /// leads other voters. The preferred node may only just have become a voter.
     fn is_priority_transfer_pending(&self) -> bool {
         let voters = self.leader_voter_ids();
         let preferred = self.scenario.preferred_leader();
         let preferred = preferred.filter(|id| voters.contains(id));
         let leader = self.leader().map(node_index_to_id);
-        preferred
-            .zip(leader)
-            .is_some_and(|(preferred, leader)| preferred != leader)
+        leader.is_some_and(|leader| {
+            preferred.is_some_and(|preferred| preferred != leader)
+                || self.scenario.is_last_resort(leader) && voters.len() > 1
+        })
     }
 
     /// Returns whether the leader has committed in its epoch and every voter has fetched from it.

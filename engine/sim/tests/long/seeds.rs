@@ -1,5 +1,6 @@
 //! Tests that ordinary seeds pass and that every mutant is detected.
 
+mod recovery;
 mod sequences;
 mod users;
 
@@ -146,11 +147,13 @@ const RARE: [Mutant; 6] = [
 ];
 
 /// The mutants that have a test of their own.
-const TESTED_SEPARATELY: [Mutant; 9] = [
+const TESTED_SEPARATELY: [Mutant; 11] = [
     Mutant::HoldNeverEnds,
     Mutant::StaleKeyIndexTrusted,
     Mutant::CandidateImpatient,
     Mutant::LeaderFlaps,
+    Mutant::RecoveredVoterIgnored,
+    Mutant::ProbationNeverGrows,
     Mutant::ReplicaServesUncommitted,
     Mutant::DeposedLeaderRenews,
     Mutant::VoidedAgeUsed,

@@ -143,7 +143,7 @@ impl LeaderState {
         let best = self
             .peer_reports
             .leader_transfer_candidates(now)
-            .max()
+            .max_by_key(|&(applied, id)| (!cx.raft().is_last_resort(id), applied, id))
             .map(|(_, id)| id);
         let successor = if cx
             .shared_progress

@@ -89,6 +89,10 @@ message! {
         finished_burst: i64 [0 +] [tag 3] [ignorable];
         /// The duration of that test.
         finished_burst_us: i32 [0 +] [tag 4] [ignorable];
+        /// How often the time has doubled for which a demoted voter must be healthy.
+        probation_doublings: i32 [0 +] [tag 5] [ignorable];
+        /// The epoch whose leader has set that number, or 0.
+        probation_epoch: i32 [0 +] [tag 6] [ignorable];
     }
 
     /// The round trips from the reporting voter to another.

@@ -10,7 +10,7 @@ struct Leadership {
     smoothed: Survey,
     voters: LiveVoters,
     has_highest_priority: bool,
-    has_demoted_voter: bool,
+    trust: Trust,
     peak_traffic_bytes: u64,
     /// The rate at which the followers can send to each other.
     burst_bytes_per_ms: u64,
@@ -29,7 +29,7 @@ impl Leadership {
                 ids,
             },
             has_highest_priority: false,
-            has_demoted_voter: false,
+            trust: Trust::Full,
             peak_traffic_bytes: 10_000,
             burst_bytes_per_ms: 100_000,
             burst_count: 0,
@@ -52,6 +52,7 @@ impl Leadership {
         let candidates = Vec::from_iter(followers.iter().map(|id| Candidate {
             id: *id,
             has_lower_priority: self.has_highest_priority,
+            trust: self.trust,
         }));
         let test = self.rule.wanted_burst();
         let finished_bursts = Vec::from_iter(followers.iter().filter_map(|id| {
@@ -66,7 +67,6 @@ impl Leadership {
             smoothed: &self.smoothed,
             voters: &self.voters,
             candidates: &candidates,
-            has_demoted_voter: self.has_demoted_voter,
             peak_traffic_bytes: self.peak_traffic_bytes,
             finished_bursts: &finished_bursts,
         });
@@ -220,12 +220,18 @@ fn leader_that_fills_its_link_moves_only_to_a_voter_with_a_faster_one() {
 }
 
 #[test]
-fn successor_of_a_slow_leader_moves_on_only_if_it_was_fast_at_first() {
-    for (fast_s, successor) in [(0, None), (10, None), (30, Some(2))] {
+fn voter_on_probation_takes_over_only_after_it_and_if_it_is_five_times_as_fast() {
+    // The followers commit in 20 ms.
+    let leader_at = |ms| distant_leader(ms).with_nodes(&[1, 2, 3], |speed| speed.flush_us = 20_000);
+    for (trust, distance_ms, successor) in [
+        (Trust::Full, 70, Some(2)),
+        (Trust::PassedProbation, 70, None),
+        (Trust::PassedProbation, 90, Some(2)),
+        (Trust::OnProbation, 900, None),
+    ] {
         let mut leadership = Leadership::of(3);
-        leadership.has_demoted_voter = true;
-        assert_eq!(leadership.run(fast_s, &three()), None);
-        assert_eq!(leadership.run(600, &lossy_leader()), successor);
+        leadership.trust = trust;
+        assert_eq!(leadership.run(600, &leader_at(distance_ms)), successor);
     }
 }
 
