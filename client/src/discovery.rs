@@ -319,7 +319,7 @@ impl LeaderDiscovery {
             {
                 *message = Some(format!(
                     "the server knows no leader: {causes}. Check that a majority of the voters is \
-                     running"
+                     running with its data"
                 ));
             }
             return Err(failure);

@@ -300,8 +300,8 @@ fn format_error_detail(error: &ErrorCode, message: &Option<String>) -> String {
     }
     if *error == ErrorCode::LEADER_NOT_AVAILABLE && message.is_none() {
         return ": the server knows no leader with this listener. Check that a majority of the \
-                voters is running. If the leader lacks the listener, `quorate quorum` needs \
-                --bootstrap-controller"
+                voters is running with its data. If the leader lacks the listener, \
+                `quorate quorum` needs --bootstrap-controller"
             .to_owned();
     }
     message

@@ -38,6 +38,7 @@ pub(crate) mod clones;
 pub(crate) mod gap;
 pub(crate) mod gap_clock;
 pub(crate) mod history;
+pub(crate) mod joined;
 pub(crate) mod misdirected;
 pub(crate) mod name;
 pub(crate) mod outgrown;

@@ -10,6 +10,7 @@ use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::Bootstrap;
 use crate::identity::history::LogIdentityTracker;
+use crate::identity::joined::JoinCheck;
 use crate::identity::rollback::RollbackGuard;
 use crate::identity::stamp::{RejectedPeer, SenderMetadata};
 use crate::identity::unlisted::EarlyContacts;
@@ -128,6 +129,7 @@ pub struct Raft {
     pub(crate) is_isolated: bool,
     /// Whether this replica and its last leader refuse each other (see `standing`).
     pub(crate) is_refused: bool,
+    pub(crate) join_check: JoinCheck,
     /// The transfer rate measurement for the Fetch response being received.
     pub(crate) fetch_receive_rate: TransferRateMeter,
     pub(crate) fetch_size_limit: FetchSizeLimit,

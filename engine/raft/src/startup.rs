@@ -6,6 +6,7 @@ use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
 use crate::identity::history::{HistoryWrite, LogIdentityTracker, StoredHistory};
+use crate::identity::joined::JoinCheck;
 use crate::identity::rollback::{EpochChecksum, RollbackGuard};
 use crate::identity::unlisted::EarlyContacts;
 use crate::identity::{Introduction, VoterProcessTable};
@@ -139,6 +140,7 @@ impl Raft {
         raft.store_history_at_startup(now, store_history);
         raft.start(now, out);
         raft.load_voter_table(now, &stored.holders);
+        raft.start_join_check();
         raft.start_discovery(now);
         raft
     }
@@ -199,6 +201,7 @@ impl Raft {
             has_abandoned_pre_vote: false,
             is_isolated: false,
             is_refused: false,
+            join_check: JoinCheck::default(),
             voter_process_table: VoterProcessTable::new(introduction, now),
             log_identity: LogIdentityTracker::default(),
             log_versions: LogFormatVersions::default(),

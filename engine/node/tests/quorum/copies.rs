@@ -3,7 +3,7 @@
 //! The harness numbers places, each with its own directory and addresses. Voter `id` begins at
 //! place `id`, and its copies are at place `id + ELSEWHERE`.
 
-use crate::common::{Started, TestResult, WAIT_TIMEOUT, get, quorate, run};
+use crate::common::{Started, TOPIC, TestResult, WAIT_TIMEOUT, get, quorate, run};
 use quorate_testbed::Network;
 use rustix::process::Signal;
 use std::fs;
@@ -355,6 +355,80 @@ fn node_that_refuses_its_rolled_back_leader_is_alive_but_names_no_leader() -> Te
     let read = nodes.until_done(&["get", "key", "--bootstrap-server", &nodes.client(3)]);
     assert_eq!(read.trim_end(), "kept");
     Ok(())
+}
+
+#[test]
+fn observer_that_is_pointed_back_at_the_original_stops_serving_the_copy() -> TestResult {
+    const COPY: u16 = 1 + ELSEWHERE;
+    let mut nodes = quorum(&[1])?;
+    let join_at = |nodes: &mut Started, place| {
+        let [voter, own] = [place, 2].map(|place| nodes.peer(place));
+        nodes.start_with(2, &["--join", &voter, "--listen-peers", &own]);
+    };
+    let wait_until_it_serves = |nodes: &Started, value: &str| {
+        let read = nodes.until_done(&["get", "key", "--bootstrap-server", &nodes.client(2)]);
+        assert_eq!(read.trim_end(), value);
+        nodes.wait_for("the observer is ready", || {
+            (get(&nodes.admin(2), "/readyz").ok()?.status == 200).then_some(())
+        });
+    };
+    join_at(&mut nodes, 1);
+    wait_until_it_serves(&nodes, "old");
+    nodes.stop(2);
+    nodes.stop(1);
+    run(copy_command(&nodes, 1), "", WAIT_TIMEOUT).expect_success();
+    nodes.spawn(COPY, command_elsewhere(&nodes, 1, &[1]));
+    join_at(&mut nodes, COPY);
+    nodes.put("key", "staging");
+    wait_until_it_serves(&nodes, "staging");
+    nodes.wait_for("the observer's log lists the copy's address", || {
+        (count_voters_records(&nodes, 2) > count_voters_records(&nodes, 1)).then_some(())
+    });
+
+    // Without the original, this is a voter that has moved, and an outdated `--join`.
+    nodes.stop(2);
+    join_at(&mut nodes, 1);
+    wait_until_it_serves(&nodes, "staging");
+
+    nodes.start(1);
+    nodes.wait_for_log(2, "lead to another leader");
+    assert_eq!(get(&nodes.admin(2), "/readyz")?.status, 503);
+    nodes.stop(2);
+    fs::remove_dir_all(nodes.dir(2))?;
+    join_at(&mut nodes, 1);
+    wait_until_it_serves(&nodes, "old");
+    nodes.assert_running();
+    Ok(())
+}
+
+#[test]
+fn observer_that_joins_through_another_observer_follows_after_each_restart() -> TestResult {
+    let mut nodes = quorum(&[1])?;
+    join(&mut nodes, 2);
+    let [other, own] = [2, 3].map(|place| nodes.peer(place));
+    for _ in 0..3 {
+        nodes.start_with(3, &["--join", &other, "--listen-peers", &own]);
+        for _ in 0..2 {
+            nodes.wait_for("the observer is ready", || {
+                (get(&nodes.admin(3), "/readyz").ok()?.status == 200).then_some(())
+            });
+            nodes.stop(1);
+            nodes.start(1);
+            nodes.put("key", "new");
+        }
+        nodes.stop(3);
+        assert!(!nodes.log(3).contains("lead to another leader"));
+    }
+    Ok(())
+}
+
+fn count_voters_records(nodes: &Started, place: u16) -> usize {
+    let dir = nodes.dir(place).join(format!("{TOPIC}-0"));
+    let dump = ["log", "dump", "--records", &dir.to_string_lossy()];
+    quorate(&dump, "", WAIT_TIMEOUT)
+        .stdout
+        .matches("VOTERS")
+        .count()
 }
 
 fn port_of(address: &str) -> Result<u16, AddrParseError> {

@@ -266,3 +266,21 @@ fn volume_that_was_not_mounted_regains_the_vote_when_it_returns() -> TestResult 
     assert_eq!(voting_directory(&nodes, 2), old);
     Ok(())
 }
+
+#[test]
+fn survivor_of_two_emptied_voters_does_not_advise_to_start_them() -> TestResult {
+    let mut nodes = quorum(3)?;
+    (1..=2).for_each(|id| nodes.kill(id));
+    for id in 1..=2 {
+        fs::remove_dir_all(nodes.dir(id))?;
+        nodes.start(id);
+    }
+    let checks = nodes.wait_for("the survivor names both directories", || {
+        let checks = get(&nodes.admin(3), "/readyz?verbose").ok()?.body;
+        checks
+            .contains("directory of node 1 and node 2")
+            .then_some(checks)
+    });
+    assert!(!checks.contains("Start node"), "{checks}");
+    Ok(())
+}

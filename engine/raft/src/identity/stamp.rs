@@ -197,6 +197,8 @@ pub enum PeerRejectionReason {
     /// The process has voters that this sole voter lacks, but its log does not list this node's
     /// address. So it belongs to a clone of this quorum.
     GrownClone,
+    /// The process leads, but the bootstrap servers of this observer lead to another leader.
+    NotJoined,
     /// The process runs a release before 0.8.0.
     UnsupportedRelease,
     /// The process cannot read the log, because it is a Kafka node or its release is too old.
@@ -345,7 +347,9 @@ impl Raft {
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
         self.update_bootstrap_from_peer(now, from, stamp);
-        if let Some(reason) = self.history_mismatch(stamp).or(check_release(stamp)) {
+        let not_joined = self.check_joined_quorum(now, from, stamp.as_ref(), response);
+        if let Some(reason) = (self.history_mismatch(stamp).or(check_release(stamp))).or(not_joined)
+        {
             self.reject_peer(now, from, reason, out);
             // Treat the rejected node like a closed port.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
@@ -469,6 +473,7 @@ impl Raft {
             PeerRejectionReason::Name
             | PeerRejectionReason::UnlistedAddress
             | PeerRejectionReason::Misdirected
+            | PeerRejectionReason::NotJoined
             | PeerRejectionReason::GrownClone => return,
             PeerRejectionReason::Outgrown => {
                 "a voter that was added after this directory was copied"

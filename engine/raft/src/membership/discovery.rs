@@ -38,6 +38,10 @@ fn probe_peer_id(slot: usize) -> NodeId {
     FIRST_PROBE_PEER_ID - NodeId::try_from(slot).expect("few addresses")
 }
 
+fn probe_slot(peer: NodeId) -> Option<usize> {
+    usize::try_from(FIRST_PROBE_PEER_ID.checked_sub(peer)?).ok()
+}
+
 /// An address being probed. Its index in the probe list determines its peer id.
 #[derive(Debug)]
 struct Probe {
@@ -131,6 +135,7 @@ impl Raft {
         let mut wanted = self.addresses_to_check(now);
         wanted.extend(self.possibly_cloned_voter_addresses(now));
         wanted.extend(self.predecessor_address());
+        wanted.extend_from_slice(self.join_addresses_to_probe());
         if self.is_searching_for_peers(now) {
             wanted.extend(self.known_addresses());
         }
@@ -229,8 +234,12 @@ impl Raft {
     }
 
     fn find_probe_mut(&mut self, peer: NodeId) -> Option<&mut Probe> {
-        let slot = usize::try_from(FIRST_PROBE_PEER_ID.checked_sub(peer)?).ok()?;
-        self.discovery.probes.get_mut(slot)
+        self.discovery.probes.get_mut(probe_slot(peer)?)
+    }
+
+    /// Returns the address that is probed as `peer`, if that is the id of a probe.
+    pub(crate) fn probed_address(&self, peer: NodeId) -> Option<&Endpoint> {
+        Some(&self.discovery.probes.get(probe_slot(peer)?)?.endpoint)
     }
 
     /// Marks probes as failed if they timed out or their responses were rejected.

@@ -10,7 +10,8 @@
 //! the claim too, after a fetch timeout at most. The known ones end it at once:
 //!
 //! - The replica refuses the leader, because of its history, name or voter list, because it lacks
-//!   committed records, or because its records or its snapshot do not fit the local log.
+//!   committed records, because its records or its snapshot do not fit the local log, or because
+//!   the bootstrap servers lead to another leader.
 //! - The leader refuses the replica, as a clone, as another directory, or because of its history,
 //!   name, voter list or release.
 //! - The process at the leader's address denies the epoch, or names another leader for it.

@@ -19,6 +19,8 @@ pub struct LostMajority {
     pub voter_count: usize,
     /// The ids of the voters that the node cannot reach.
     pub unreachable_voters: Vec<NodeId>,
+    /// Those of them that have returned with another data directory, so that a start cannot help.
+    pub emptied_voters: Vec<NodeId>,
 }
 
 impl LostMajority {
@@ -33,6 +35,7 @@ impl LostMajority {
             reporting_node,
             voter_count,
             unreachable_voters,
+            emptied_voters: Vec::new(),
         })
     }
 
@@ -58,11 +61,11 @@ impl LostMajority {
         };
         let voters = raft.voters().voters();
         let ids = voters.iter().map(|voter| voter.key.id);
-        Self::new(
-            raft.node_id(),
-            voters.len(),
-            ids.filter(is_unreachable).collect(),
-        )
+        let unreachable = ids.filter(is_unreachable).collect();
+        let mut lost = Self::new(raft.node_id(), voters.len(), unreachable)?;
+        lost.emptied_voters.clone_from(&lost.unreachable_voters);
+        (lost.emptied_voters).retain(|id| raft.has_wrong_directory_id(*id));
+        Some(lost)
     }
 
     /// Returns the rest of `message` from where it describes a lost majority, if it does.
@@ -90,15 +93,26 @@ impl LostMajority {
     /// Returns what the operator should do.
     #[must_use]
     pub fn advice(&self) -> String {
-        let nodes: Vec<_> = self
-            .unreachable_voters
-            .iter()
-            .map(|id| format!("node {id}"))
-            .collect();
+        let names = |ids: &[NodeId]| {
+            Vec::from_iter(ids.iter().map(|id| format!("node {id}"))).join(" and ")
+        };
+        let mut down = self.unreachable_voters.clone();
+        down.retain(|id| !self.emptied_voters.contains(id));
+        let start = (!down.is_empty()).then(|| {
+            let nodes = names(&down);
+            format!("Start {nodes}, or repair the network between the peer ports. ")
+        });
+        let put_back = (!self.emptied_voters.is_empty()).then(|| {
+            let nodes = names(&self.emptied_voters);
+            format!(
+                "The data directory of {nodes} is not the one that the quorum knows, so it has no \
+                 vote. Check its volume, and put the old directory back. "
+            )
+        });
         format!(
-            "Start {}, or repair the network between the peer ports. If the data is gone, see \
-             \"If the majority is lost for good\" in docs/repair.md",
-            nodes.join(" and ")
+            "{}{}If the data is gone, see \"If the majority is lost for good\" in docs/repair.md",
+            start.unwrap_or_default(),
+            put_back.unwrap_or_default()
         )
     }
 }
@@ -120,5 +134,18 @@ mod tests {
             assert!(LostMajority::new(9, voters, vec![1; tolerated + 1]).is_some());
         }
         assert!(LostMajority::new(9, 0, Vec::new()).is_none());
+    }
+
+    #[test]
+    fn advice_asks_to_start_only_the_voters_that_still_have_their_data() {
+        let advice = |emptied: &[NodeId]| {
+            let mut lost = LostMajority::new(3, 3, vec![1, 2]).expect("no majority");
+            lost.emptied_voters = emptied.to_vec();
+            lost.advice()
+        };
+        assert!(advice(&[]).starts_with("Start node 1 and node 2, or"));
+        assert!(advice(&[1]).starts_with("Start node 2, or"));
+        assert!(advice(&[1]).contains("directory of node 1 is"));
+        assert!(advice(&[1, 2]).starts_with("The data directory of node 1 and node 2 is"));
     }
 }

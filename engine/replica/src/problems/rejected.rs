@@ -85,6 +85,13 @@ pub fn rejected_peer_problem(rejected: &RejectedPeer) -> Problem {
              --voters"
                 .to_owned()
         }
+        PeerRejectionReason::NotJoined => {
+            "it leads the log that this node has, but the addresses in --join (or \
+             controller.quorum.bootstrap.servers) lead to another leader. One quorum is probably a \
+             copy of the other. If those addresses are right, move this node's data directory \
+             aside, and start it as a new node. Otherwise correct them"
+                .to_owned()
+        }
         PeerRejectionReason::UnsupportedRelease => {
             "it runs a release before 0.8.0, with which this node cannot work. Either roll all \
              nodes to 0.8.0 first, including this one, or stop all nodes and upgrade them \

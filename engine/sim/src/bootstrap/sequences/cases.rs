@@ -198,6 +198,11 @@ impl Deployment<'_> {
                         && mistakes.unseen_originals.contains(&peer.replica.id)
                 })
             }),
+            (Case::WrongJoin, Promise::Follows)
+                if self.reports(host, |why| why == PeerRejectionReason::NotJoined) =>
+            {
+                true
+            }
             (Case::WrongJoin, Promise::AnswersCorrectly | Promise::Follows) => {
                 mistakes.wrong_joiners.contains(&host)
             }
