@@ -19,7 +19,7 @@ use crate::pipeline::Pipelines;
 use crate::producer::Producer;
 use crate::retry::Retry;
 use crate::search::Search;
-use crate::session::FetchSpec;
+use crate::session::{FetchSpec, FetchedRecords};
 use crate::transport::Dialer;
 use quorate_security::ClientSecurity;
 use quorate_types::{NodeId, Offset};
@@ -324,9 +324,9 @@ impl Client {
     }
 
     /// Reads committed records starting at offset `from`, waiting up to `max_wait_ms` for the first
-    /// one. [`Self::records`] is easier to use. If this call is cancelled, another one with the
-    /// same arguments continues it. On a slow or unreliable link, the client asks for less than
-    /// `max_bytes`.
+    /// one. [`Self::records`] is easier to use, and also notices a compaction or a rollback between
+    /// two responses. If this call is cancelled, another one with the same arguments continues it.
+    /// On a slow or unreliable link, the client asks for less than `max_bytes`.
     ///
     /// # Errors
     /// Returns `Server` with `OFFSET_OUT_OF_RANGE` if the log has no such offset. Also fails if no
@@ -338,20 +338,20 @@ impl Client {
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
         let spec = FetchSpec::new(from, max_wait_ms, max_bytes);
-        self.fetch_with_spec(spec).await
-    }
-
-    async fn fetch_with_spec(&mut self, spec: FetchSpec) -> Result<FetchResult, ClientError> {
-        self.connector.require_client_listener(ApiKey::Fetch)?;
-        self.session_lender.leader = None;
-        let (fetched, leader) = self.fetcher.fetch(&self.connector, &spec).await?;
-        self.session_lender.leader = Some(leader);
-        let mut result = fetched.result;
+        let mut result = self.fetch_with_spec(&spec).await?.result;
         // A small response shares its buffer with others, and the caller may keep it for long.
         if result.records.len() < LARGE_FRAME_THRESHOLD_BYTES {
             result.records = bytes::Bytes::copy_from_slice(&result.records);
         }
         Ok(result)
+    }
+
+    async fn fetch_with_spec(&mut self, spec: &FetchSpec) -> Result<FetchedRecords, ClientError> {
+        self.connector.require_client_listener(ApiKey::Fetch)?;
+        self.session_lender.leader = None;
+        let fetched = self.fetcher.fetch(&self.connector, spec).await?;
+        self.session_lender.leader = Some(fetched.node.clone());
+        Ok(fetched)
     }
 
     /// Returns the log offset that `spec` selects.

@@ -48,6 +48,7 @@ impl Consistency {
 mod tests {
     use super::*;
     use crate::clock::BootInstant;
+    use crate::error::Address;
     use crate::outcomes::FetchResult;
     use quorate_wire::fetch::CommittedEnd;
 
@@ -70,6 +71,10 @@ mod tests {
                 ..CommittedEnd::default()
             }),
             has_uncommitted_skips: false,
+            node: Address {
+                host: "node".to_owned(),
+                port: 1,
+            },
             node_started_by: BootInstant::now(),
         }
     }

@@ -1,13 +1,13 @@
 //! A reader's position in the log, with the fetched batches that it has not decoded yet.
 
-use crate::clock::BootInstant;
 use crate::connector::Connector;
 use crate::consistency::Consistency;
+use crate::continuity::{Continuity, SeenLog, Skipped, Skips};
 use crate::entries::Change;
 use crate::fetched_batch::FetchedBatch;
 use crate::fetcher::{FETCH_BYTES_MAX, Fetcher, LONG_POLL_MS};
 use crate::key_error::KeyError;
-use crate::session::{FetchSpec, FetchedRecords, SeenLog};
+use crate::session::{FetchSpec, FetchedRecords};
 use bytes::Bytes;
 use quorate_format::{BatchError, Decompressor, Record};
 use quorate_types::Offset;
@@ -33,12 +33,11 @@ pub(crate) struct LogCursor {
     pub(crate) next_fetch: FetchSpec,
     key_prefix: Vec<u8>,
     undecoded_batches: Bytes,
-    /// The offset up to which the node has filtered the last response.
-    filter_end_offset: Offset,
+    /// The offset up to which the last response has everything that the cursor wants.
+    scanned_end_offset: Offset,
     /// Whether the last response may lack overwritten values.
     is_compacted: bool,
-    /// Whether such a response is an error.
-    pub(crate) fails_on_compaction: bool,
+    pub(crate) continuity: Continuity,
     /// Whether the cursor has finished a list, and keeps that copy of the keys current.
     continues_list: bool,
     consistency: Consistency,
@@ -46,8 +45,6 @@ pub(crate) struct LogCursor {
     replica_seed: Option<u64>,
     /// The time by which the last response was behind the leader.
     replica_lag: Duration,
-    /// When the cursor was created or got its last response, and so before its next Fetch is sent.
-    last_response_at: BootInstant,
     /// The log start offset when the cursor began. Only `cleanup.policy=delete` advances the log
     /// start.
     initial_log_start: Option<Offset>,
@@ -58,21 +55,20 @@ pub(crate) struct LogCursor {
 
 impl LogCursor {
     /// Creates a cursor over all records.
-    pub(crate) fn new(from: Offset) -> Self {
+    pub(crate) fn new(from: Offset, skips: Skips) -> Self {
         let mut next_fetch = FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX);
         next_fetch.options.wants_committed_end = true;
         Self {
             next_fetch,
             key_prefix: Vec::new(),
             undecoded_batches: Bytes::new(),
-            filter_end_offset: from,
+            scanned_end_offset: from,
             is_compacted: false,
-            fails_on_compaction: false,
+            continuity: Continuity::new(skips),
             continues_list: false,
             consistency: Consistency::default(),
             replica_seed: None,
             replica_lag: Duration::ZERO,
-            last_response_at: BootInstant::now(),
             initial_log_start: None,
             log_history_id: 0,
             fetcher: Fetcher::default(),
@@ -83,7 +79,7 @@ impl LogCursor {
     /// after `tombstones_from`.
     pub(crate) fn for_key_prefix(prefix: &[u8], from: Offset, tombstones_from: Offset) -> Self {
         let sent = &prefix[..prefix.len().min(KEY_PREFIX_BYTES_MAX)];
-        let mut cursor = Self::new(from);
+        let mut cursor = Self::new(from, Skips::Allowed);
         cursor.key_prefix = prefix.to_vec();
         cursor.next_fetch.tombstones_needed_from = Some(tombstones_from);
         cursor.next_fetch.filter = KeyFilter {
@@ -93,10 +89,11 @@ impl LogCursor {
         cursor
     }
 
-    /// Creates a cursor over the changes of the keys with `prefix`, which notices if compaction may
+    /// Creates a cursor over the changes of the keys with `prefix`, which fails if compaction may
     /// have removed some of them. `log` is the leader's current state.
     pub(crate) fn for_watch(prefix: &[u8], from: Offset, log: &GetKeyResponse) -> Self {
         let mut cursor = Self::for_key_prefix(prefix, from, Offset(0));
+        cursor.continuity.skips = Skips::Refused;
         cursor.initial_log_start = Some(log.earliest);
         cursor
     }
@@ -122,7 +119,7 @@ impl LogCursor {
         fetch.replica_seed = self.replica_seed;
         fetch.tombstones_needed_from = Some(end);
         fetch.last_seen.get_or_insert(SeenLog {
-            at: self.last_response_at,
+            at: self.continuity.last_response_at,
             end: None,
             history_id: None,
         });
@@ -191,9 +188,7 @@ impl LogCursor {
             return Poll::Ready(Ok(()));
         }
         let outcome = ready!(self.fetcher.poll(cx, connector, &self.next_fetch));
-        Poll::Ready(
-            self.on_fetch_result(outcome.map(|(fetched, _)| fetched).map_err(KeyError::from)),
-        )
+        Poll::Ready(self.on_fetch_result(outcome.map_err(KeyError::from)))
     }
 
     /// Waits for the next changes of the keys with the cursor's prefix.
@@ -224,27 +219,23 @@ impl LogCursor {
             other => other?,
         };
         self.replica_lag = fetched.replica_lag.unwrap_or_default();
-        if follows_keys {
-            if !self.accept_key_response(&fetched)? {
-                self.is_compacted = false;
-                return Ok(());
-            }
-        } else if ![0, fetched.log_history_id].contains(&self.log_history_id) {
-            // For keys, the node itself reports a restore that may have lost a change.
+        self.is_compacted = false;
+        // For keys, the node itself reports a restore that may have lost a change.
+        if !follows_keys && ![0, fetched.log_history_id].contains(&self.log_history_id) {
             return Err(KeyError::Restored(self.position()));
         }
-        self.log_history_id = fetched.log_history_id;
-        let asked_at = std::mem::replace(&mut self.last_response_at, BootInstant::now());
-        // A node that has stopped serving vouches for no end, so the previous one stays.
-        if fetched.result.high_watermark >= Offset(0) {
-            self.next_fetch.last_seen = Some(SeenLog {
-                at: asked_at.max(fetched.node_started_by),
-                end: fetched.committed_end,
-                history_id: (!follows_keys).then_some(fetched.log_history_id),
-            });
+        let is_accepted = match self.continuity.check_skips(&mut self.next_fetch, &fetched) {
+            Ok(is_whole) => is_whole && (!follows_keys || self.accept_key_response(&fetched)?),
+            Err(Skipped) if follows_keys => return Err(KeyError::ListAgain(self.position())),
+            Err(Skipped) => return Err(KeyError::Compacted(self.position())),
+        };
+        if is_accepted {
+            self.next_fetch.replica_seed = self.replica_seed.filter(|_| !self.needs_confirmation());
+            self.log_history_id = fetched.log_history_id;
+            self.is_compacted = fetched.is_compacted && self.continuity.skips != Skips::Refused;
+            self.scanned_end_offset = self.continuity.on_response(&mut self.next_fetch, &fetched);
+            self.undecoded_batches = fetched.result.records;
         }
-        self.undecoded_batches = fetched.result.records;
-        self.filter_end_offset = fetched.filter_end_offset;
         Ok(())
     }
 
@@ -260,13 +251,12 @@ impl LogCursor {
         // briefly.
         let log_start = fetched.result.log_start;
         let has_lost_keys = *self.initial_log_start.get_or_insert(log_start) < log_start;
-        self.is_compacted = fetched.is_compacted;
         let fetch = &self.next_fetch;
         // A compaction hides a rollback, which the length of the log would otherwise show.
         let is_copy_in_doubt = self.continues_list
-            && (self.is_compacted || !self.is_consistent())
+            && (fetched.is_compacted || !self.is_consistent())
             && may_be_rolled_back(fetch, fetched);
-        if has_lost_keys || is_copy_in_doubt || self.is_compacted && self.fails_on_compaction {
+        if has_lost_keys || is_copy_in_doubt {
             // Each node cleans its log at its own time, so the leader may still have the changes.
             if fetched.replica_lag.is_some() && self.next_fetch.replica_seed.take().is_some() {
                 return Ok(false);
@@ -274,7 +264,6 @@ impl LogCursor {
             return Err(KeyError::ListAgain(self.position()));
         }
         self.consistency.on_response(fetch, fetched);
-        self.next_fetch.replica_seed = self.replica_seed.filter(|_| !self.needs_confirmation());
         Ok(true)
     }
 
@@ -307,7 +296,7 @@ impl LogCursor {
         let mut bytes = 0;
         while bytes < DECODED_BYTES_MAX {
             let Some(batch) = FetchedBatch::take_next(&mut rest, position)? else {
-                position = position.max(self.filter_end_offset);
+                position = position.max(self.scanned_end_offset);
                 break;
             };
             for record in batch.records(&mut decompressor)? {

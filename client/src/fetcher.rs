@@ -7,7 +7,7 @@
 //! also leaves its leader as soon as another call of the client has found a new one.
 
 use crate::connector::Connector;
-use crate::error::{Address, ClientError};
+use crate::error::ClientError;
 use crate::replicas;
 use crate::retry::Retry;
 use crate::session::{FetchSpec, FetchedRecords};
@@ -23,8 +23,7 @@ pub(crate) const LONG_POLL_MS: i32 = 500;
 /// Maximum size of a Fetch response. A node exceeds it only for a single batch.
 pub(crate) const FETCH_BYTES_MAX: i32 = 4 << 20;
 
-/// The result of a Fetch, with the address of the node that served it.
-type FetchOutcome = Result<(FetchedRecords, Address), ClientError>;
+type FetchOutcome = Result<FetchedRecords, ClientError>;
 
 #[derive(Default)]
 pub(crate) struct Fetcher(Option<(FetchSpec, Task<FetchOutcome>)>);
@@ -41,10 +40,10 @@ impl Fetcher {
             .0
             .take_if(|(running, task)| running == spec && task.is_finished());
         if let Some((_, task)) = earlier
-            && let Ok(Ok((fetched, leader))) = task.await
+            && let Ok(Ok(fetched)) = task.await
             && !fetched.result.records.is_empty()
         {
-            return Ok((fetched, leader));
+            return Ok(fetched);
         }
         poll_fn(|cx| self.poll(cx, connector, spec)).await
     }
@@ -92,7 +91,7 @@ async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> FetchOutcome {
             };
             tries.extend(session.transport.progress.take_slow_time());
             connector.release_session(session, fetched.as_ref().err());
-            Ok(Some((fetched?, leader)))
+            fetched.map(Some)
         };
         if let Some(outcome) = attempt.await.transpose()
             && let Some(outcome) = tries.finish_or_back_off(outcome).await

@@ -25,7 +25,8 @@ pub enum KeyError {
         "the log does not have all changes from offset {0} on: compaction has removed \
          some, cleanup.policy=delete has removed keys, the log was restored or recovered, the \
          offset belongs to another log, or conditions were turned off. List the keys again, and \
-         watch from the end of that list"
+         watch from the end of that list. If a watch may miss overwritten values, use \
+         --allow-skips or `allow_skips()`"
     )]
     ListAgain(Offset),
     /// An argument is invalid.
@@ -40,6 +41,12 @@ pub enum KeyError {
          gone. Read the log again from its start"
     )]
     Restored(Offset),
+    /// A stream of records is at this offset, and compaction may have removed its next records.
+    #[error(
+        "the log is compacted at offset {0}, so records from there on may be gone. Read the log \
+         again from its start, or accept the gap with --allow-skips or `allow_skips()`"
+    )]
+    Compacted(Offset),
 }
 
 debug_as_display!(KeyError);

@@ -88,6 +88,7 @@ mod client;
 mod clock;
 mod connector;
 mod consistency;
+mod continuity;
 mod cursor;
 mod discovery;
 mod entries;

@@ -12,7 +12,7 @@
 //! a new leader from that replica.
 
 use crate::connector::Connector;
-use crate::error::{Address, ClientError};
+use crate::error::ClientError;
 use crate::leader::{self, ClusterView};
 use crate::replica_set::{Failure, Replica, ReplicaSet};
 use crate::session::{FetchSpec, FetchedRecords, Session};
@@ -42,11 +42,8 @@ const REPLICAS_PER_FETCH_MAX: usize = 3;
 /// The time after which a reader tries no further replica, and turns to the leader.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Returns the response of a replica and its address, or `None` if the leader must be asked.
-pub(crate) async fn fetch(
-    connector: &Arc<Connector>,
-    spec: &FetchSpec,
-) -> Option<(FetchedRecords, Address)> {
+/// Returns the response of a replica, or `None` if the leader must be asked.
+pub(crate) async fn fetch(connector: &Arc<Connector>, spec: &FetchSpec) -> Option<FetchedRecords> {
     let (replicas, seed) = connector.replicas.as_ref().zip(spec.replica_seed)?;
     // This is a large future, which would otherwise be part of every reader's.
     Box::pin(fetch_from_best(connector, replicas, seed, spec)).await
@@ -60,7 +57,7 @@ pub(crate) async fn fetch_for_list(
     let (replicas, _) = connector.replicas.as_ref().zip(spec.replica_seed)?;
     let permit = replicas.list_permits.acquire();
     let _permit = timeout(connector.options().deadline, permit).await.ok()?;
-    Some(fetch(connector, spec).await?.0)
+    fetch(connector, spec).await
 }
 
 async fn fetch_from_best(
@@ -68,7 +65,7 @@ async fn fetch_from_best(
     replicas: &ReplicaSet,
     seed: u64,
     spec: &FetchSpec,
-) -> Option<(FetchedRecords, Address)> {
+) -> Option<FetchedRecords> {
     let mut spec = spec.clone();
     spec.options.replica_lag_max_ms = Some(REPLICA_LAG_MAX_MS);
     spec.max_wait_ms = spec.max_wait_ms.max(CATCH_UP_WAIT_MS);
@@ -89,7 +86,7 @@ async fn fetch_from_best(
                 replicas.on_served(&replica, is_leader);
                 // Only a leader can confirm that the skipped values are really replaced.
                 let is_usable = is_leader || !fetched.has_uncommitted_skips;
-                return is_usable.then_some((fetched, replica.address));
+                return is_usable.then_some(fetched);
             }
             Err(error) => {
                 let failure = failure_of(&error);

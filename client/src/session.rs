@@ -2,7 +2,8 @@
 //! interprets responses, and leaves retries to the caller.
 
 use crate::clock::BootInstant;
-use crate::error::ClientError;
+use crate::continuity::SeenLog;
+use crate::error::{Address, ClientError};
 use crate::records::has_header;
 use crate::renewal::Renewal;
 use crate::successor::NewLeaderDetector;
@@ -51,21 +52,6 @@ pub(crate) struct FetchSpec {
     pub(crate) replica_seed: Option<u64>,
 }
 
-/// The state of the log at a reader's last response.
-///
-/// A rollback of all volumes keeps the log's history id, and uses its offsets again. But it stops
-/// all nodes, so a node that has been running since the response still has that log. Any other node
-/// is asked to compare `end` with its own log.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct SeenLog {
-    /// A time that is not later than the response.
-    pub(crate) at: BootInstant,
-    /// The end of the committed log, unless the reader has had no response that reports it.
-    pub(crate) end: Option<CommittedEnd>,
-    /// The only history whose log is compared with `end`, if the reader notices a restore itself.
-    pub(crate) history_id: Option<i64>,
-}
-
 impl FetchSpec {
     pub(crate) fn new(from_offset: Offset, max_wait_ms: i32, max_bytes: i32) -> Self {
         Self {
@@ -85,7 +71,7 @@ pub(crate) struct FetchedRecords {
     pub(crate) result: FetchResult,
     /// The offset up to which the server has filtered the records, or -1.
     pub(crate) filter_end_offset: Offset,
-    /// Whether the server has read compacted records for a Fetch with a key prefix.
+    /// Whether the server has read compacted records, if the Fetch has asked for the committed end.
     pub(crate) is_compacted: bool,
     pub(crate) log_history_id: i64,
     /// The time since the responding replica last had all committed records, or `None` if the
@@ -99,6 +85,8 @@ pub(crate) struct FetchedRecords {
     pub(crate) committed_end: Option<CommittedEnd>,
     /// Whether a list may lack a value because of a record that is not committed yet.
     pub(crate) has_uncommitted_skips: bool,
+    /// The address of the server.
+    pub(crate) node: Address,
     /// A time at which the server was already running.
     pub(crate) node_started_by: BootInstant,
 }
@@ -289,11 +277,17 @@ impl Session {
             last_seen,
             ..
         } = spec.clone();
-        let unverified = last_seen.filter(|seen| {
-            seen.at < self.transport.server_started_by()
-                && seen.history_id.is_none_or(|id| id == self.log_history_id)
-        });
-        options.seen_end = unverified.and_then(|seen| seen.end);
+        if let Some(seen) = last_seen
+            && seen.history_id.is_none_or(|id| id == self.log_history_id)
+            && let Some((node, end)) = seen.end
+        {
+            let has_restarted = seen.at < self.transport.server_started_by();
+            options.seen_end = (has_restarted || node != *self.transport.address()).then_some(end);
+            // A rollback stops all voters, so a leader that has kept running needs no proof. A
+            // replica that has none sends the reader to the leader.
+            options.requires_seen_end =
+                options.requires_seen_end && has_restarted || options.replica_lag_max_ms.is_some();
+        }
         self.require_key_api(|| filter.prefix.is_some())?;
         let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
         let partition = FetchPartition {
@@ -353,6 +347,7 @@ impl Session {
             expiry_start: report.expiry_start,
             committed_end: report.committed_end,
             has_uncommitted_skips: report.has_uncommitted_skips,
+            node: self.transport.address().clone(),
             node_started_by: self.transport.server_started_by(),
             result,
             filter_end_offset: partition.next_offset,

@@ -399,8 +399,11 @@ impl Connection {
                 version,
                 error,
             })?;
-        self.client_software
-            .update_from_request(request, header.client_id.as_deref());
+        self.client_software.update_from_request(
+            request,
+            header.api_version,
+            header.client_id.as_deref(),
+        );
         let slot = self.reserve_response_slot(api, header.api_version, header.correlation_id);
         match request {
             ApiRequest::SaslHandshake(request) => {

@@ -3,6 +3,7 @@
 use super::Client;
 use super::buffered::Buffered;
 use crate::connector::Connector;
+use crate::continuity::Skips;
 use crate::cursor::LogCursor;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
@@ -73,6 +74,10 @@ impl LogRecord {
 /// It waits for new records at the end of the log. After an error that
 /// [is retriable](KeyError::is_retriable), it continues without a gap. Any other error ends it, for
 /// example if retention has removed the next record.
+///
+/// On a compacted log, a stream from the start gets what is left of the old records. Once it has
+/// reached the end, or if it begins elsewhere, it fails with [`KeyError::Compacted`] rather than
+/// skip a record.
 pub struct Records {
     connector: Arc<Connector>,
     cursor: LogCursor,
@@ -96,20 +101,32 @@ impl Client {
     /// Fails if no leader reports the earliest or latest offset before the deadline.
     pub async fn records(&self, start: impl Into<Start>) -> Result<Records, KeyError> {
         self.connector.require_client_listener(ApiKey::Fetch)?;
-        let from = match start.into() {
+        let start = start.into();
+        let from = match start {
             Start::Earliest => self.pipelines.list_offset(OffsetSpec::Earliest).await?,
             Start::Latest => self.pipelines.list_offset(OffsetSpec::Latest).await?,
             Start::At(offset) => offset,
         };
+        let skips = match start {
+            Start::Earliest | Start::At(Offset(0)) => Skips::FROM_START,
+            _ => Skips::Refused,
+        };
         Ok(Records {
             connector: Arc::clone(&self.connector),
-            cursor: LogCursor::new(from).allow_replicas(self.connector.new_replica_seed()),
+            cursor: LogCursor::new(from, skips).allow_replicas(self.connector.new_replica_seed()),
             decoded_records: Buffered::new(),
         })
     }
 }
 
 impl Records {
+    /// Lets the stream skip the overwritten records that a compaction has removed.
+    #[must_use]
+    pub fn allow_skips(mut self) -> Self {
+        self.cursor.continuity.skips = Skips::Allowed;
+        self
+    }
+
     /// Returns the offset from which a new stream can resume without missing or repeating a record.
     #[must_use]
     pub fn position(&self) -> Offset {

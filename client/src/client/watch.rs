@@ -3,6 +3,7 @@
 use super::Client;
 use super::buffered::Buffered;
 use crate::connector::Connector;
+use crate::continuity::Skips;
 use crate::cursor::LogCursor;
 use crate::entries::Change;
 use crate::key_error::KeyError;
@@ -33,11 +34,19 @@ impl Watch {
         self.cursor.position()
     }
 
-    /// Makes the watch fail with [`KeyError::ListAgain`] where it could skip overwritten values. It
-    /// then returns every change, so applying them leads only through states that have existed.
+    /// Lets the watch continue if it lags behind a compaction. It then skips overwritten values, so
+    /// it can return only a part of an atomic write. [`Self::skipped`] reports where.
+    #[must_use]
+    pub fn allow_skips(mut self) -> Self {
+        self.cursor.continuity.skips = Skips::Allowed;
+        self
+    }
+
+    /// Makes the watch fail with [`KeyError::ListAgain`] where it could skip overwritten values,
+    /// which is the default.
     #[must_use]
     pub fn fail_on_skip(mut self) -> Self {
-        self.cursor.fails_on_compaction = true;
+        self.cursor.continuity.skips = Skips::Refused;
         self
     }
 
@@ -48,15 +57,15 @@ impl Watch {
         self.last_skip.clone()
     }
 
-    /// Waits for the next changes. They are in log order, and a batch is never split. On a
-    /// compacted log, a lagging watch skips overwritten values, so that it can return only a part
-    /// of an atomic write. See [`Self::skipped`] and [`Self::fail_on_skip`].
+    /// Waits for the next changes. They are in log order, and a batch is never split. Unless
+    /// you [allow skips](Self::allow_skips), the watch returns every change, so applying them leads
+    /// only through states that have existed.
     ///
     /// This method is cancel safe. Its request, its retries and its deadline carry over to the next
     /// call.
     ///
     /// # Errors
-    /// Returns [`KeyError::ListAgain`] if a deletion may have been missed. After any other error,
+    /// Returns [`KeyError::ListAgain`] if a change may have been missed. After any other error,
     /// the next call resumes without a gap.
     pub async fn next(&mut self) -> Result<Vec<Change>, KeyError> {
         poll_fn(|cx| self.poll_changes(cx)).await
@@ -142,7 +151,7 @@ impl Client {
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
     /// let listing = client.list("jobs/").await?;
-    /// let mut watch = client.watch("jobs/", Some(listing.end)).await?.fail_on_skip();
+    /// let mut watch = client.watch("jobs/", Some(listing.end)).await?;
     /// loop {
     ///     for change in watch.next().await? {
     ///         println!("{:?} is now {:?}", change.key, change.value);

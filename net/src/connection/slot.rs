@@ -58,6 +58,12 @@ impl Slot {
         self.client_software == ClientSoftware::KafkaPython
     }
 
+    /// Returns whether the client has opened its connection as aiokafka does, which sends no name.
+    #[must_use]
+    pub fn may_be_aiokafka(&self) -> bool {
+        self.client_software == ClientSoftware::PossibleAiokafka
+    }
+
     /// Returns whether the client identified itself as librdkafka or one of its bindings.
     #[must_use]
     pub fn is_librdkafka(&self) -> bool {

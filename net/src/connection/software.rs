@@ -17,6 +17,8 @@ pub(super) const CLI_CLIENT_ID: &str = "quorate";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ClientSoftware {
     KafkaPython,
+    /// A client that has begun with version 0 of ApiVersions, as aiokafka does, and kafkajs not.
+    PossibleAiokafka,
     /// A librdkafka client that has sent no producer or consumer requests so far.
     LibrdkafkaAdmin,
     Librdkafka,
@@ -34,8 +36,16 @@ pub(super) enum ClientSoftware {
 }
 
 impl ClientSoftware {
-    pub(super) fn update_from_request(&mut self, request: &ApiRequest, client_id: Option<&str>) {
+    pub(super) fn update_from_request(
+        &mut self,
+        request: &ApiRequest,
+        version: i16,
+        client_id: Option<&str>,
+    ) {
         match (*self, request) {
+            (Self::Other, ApiRequest::ApiVersions(_)) if version == 0 => {
+                *self = Self::PossibleAiokafka
+            }
             (_, ApiRequest::ApiVersions(request)) => self.identify_client(request, client_id),
             (Self::CommandWithoutUsers, ApiRequest::DescribeQuorum(_)) => {
                 *self = Self::PossibleBackupWithoutUsers;

@@ -17,12 +17,13 @@
 //! ```
 //!
 //! Unlike [`Client::records`], the stream includes control batches, and follows the quorum into a
-//! restored log. Each command has its own way to check what it has read.
+//! restored log. It fails after a rollback, but passes a compaction unless it is told otherwise.
 
+use crate::continuity::{Continuity, Skipped, Skips};
 use crate::fetched_batch::FetchedBatch;
 use crate::fetcher::{FETCH_BYTES_MAX, LONG_POLL_MS};
 use crate::session::FetchSpec;
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, KeyError};
 use bytes::Bytes;
 use quorate_format::BatchError;
 use quorate_types::Offset;
@@ -59,6 +60,9 @@ pub enum BatchStreamError {
         /// The decoding error.
         source: BatchError,
     },
+    /// Compaction may have removed records at this offset, and the stream refuses skips.
+    #[error("{}", KeyError::Compacted(*.0))]
+    Compacted(Offset),
     /// The server keeps responding without the batches that it has reported as committed.
     #[error("the leader returns no records from offset {position} to {end}. Try again")]
     Stalled {
@@ -82,7 +86,9 @@ impl BatchStreamError {
 /// A position in the log, with the fetched batches that the caller has not taken yet.
 pub struct BatchStream {
     source: BatchSource,
-    position: Offset,
+    /// The next Fetch, whose offset is the position of the stream.
+    next_fetch: FetchSpec,
+    continuity: Continuity,
     unread: Bytes,
     fetches_since_last_batch: u32,
 }
@@ -91,39 +97,59 @@ impl BatchStream {
     /// Creates a stream that begins with the batch that contains or follows `from`.
     #[must_use]
     pub fn new(from: Offset, source: BatchSource) -> Self {
+        let mut next_fetch = FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX);
+        next_fetch.options.wants_committed_end = true;
+        next_fetch.options.prefers_uncompacted = matches!(source, BatchSource::Uncompacted);
         Self {
             source,
-            position: from,
+            next_fetch,
+            continuity: Continuity::new(Skips::Allowed),
             unread: Bytes::new(),
             fetches_since_last_batch: 0,
         }
     }
 
-    /// Returns the end offset of the last batch that was taken, or else the start of the stream.
+    /// Makes the stream fail rather than skip compacted records.
+    pub fn refuse_skips(&mut self) {
+        self.continuity.skips = Skips::Refused;
+    }
+
+    /// Makes the stream fail rather than skip compacted records, once it has reached the end.
+    pub fn refuse_skips_after_end(&mut self) {
+        self.continuity.skips = Skips::FROM_START;
+    }
+
+    /// Lets the leader serve the rest of a stream that has been reading from replicas.
+    pub fn read_from_leader(&mut self) {
+        (self.source, self.next_fetch.replica_seed) = (BatchSource::Leader, None);
+    }
+
+    /// Returns the offset below which the caller has taken all batches.
     #[must_use]
     pub fn position(&self) -> Offset {
-        self.position
+        self.next_fetch.from_offset
     }
 
     /// Discards the rest of the last response, and continues at `offset`.
     pub fn seek(&mut self, offset: Offset) {
-        (self.position, self.unread) = (offset, Bytes::new());
+        (self.next_fetch.from_offset, self.unread) = (offset, Bytes::new());
     }
 
     /// Fetches the batches at the stream's position. There are none if the log stays quiet for half
     /// a second.
     ///
     /// # Errors
-    /// See [`Client::fetch`].
-    pub async fn fetch(&mut self, client: &mut Client) -> Result<(), ClientError> {
-        let mut spec = FetchSpec::new(self.position, LONG_POLL_MS, FETCH_BYTES_MAX);
+    /// Fails like [`Client::fetch`], and at a gap that the stream must not pass.
+    pub async fn fetch(&mut self, client: &mut Client) -> Result<(), BatchStreamError> {
+        let (offset, spec) = (self.position(), &mut self.next_fetch);
         match self.source {
-            BatchSource::Leader => {}
-            BatchSource::Replicas => spec.replica_seed = client.connector.shared_replica_seed(),
-            BatchSource::Uncompacted => spec.options.prefers_uncompacted = true,
+            BatchSource::Replicas if !spec.options.prefers_uncompacted => {
+                spec.replica_seed = client.connector.shared_replica_seed();
+            }
+            BatchSource::Leader | BatchSource::Replicas | BatchSource::Uncompacted => {}
             BatchSource::StateMachine => {
                 let request = FetchStateRequest {
-                    offset: self.position,
+                    offset,
                     ..FetchStateRequest::default()
                 };
                 let response = client.fetch_state_backup(request).await?;
@@ -131,7 +157,19 @@ impl BatchStream {
                 return Ok(());
             }
         }
-        self.unread = client.fetch_with_spec(spec).await?.records;
+        let fetched = loop {
+            let fetched = client.fetch_with_spec(spec).await?;
+            match self.continuity.check_skips(spec, &fetched) {
+                Ok(true) => break fetched,
+                Ok(false) => {}
+                Err(Skipped) => return Err(BatchStreamError::Compacted(offset)),
+            }
+        };
+        let scanned_end = self.continuity.on_response(spec, &fetched);
+        self.unread = fetched.result.records;
+        if self.unread.is_empty() {
+            spec.from_offset = scanned_end;
+        }
         Ok(())
     }
 
@@ -145,13 +183,13 @@ impl BatchStream {
         client: &mut Client,
         end: Offset,
     ) -> Result<bool, BatchStreamError> {
-        if self.position >= end {
+        if self.position() >= end {
             return Ok(false);
         }
         if self.fetches_since_last_batch == EMPTY_RESPONSES_MAX {
             let long_poll = Duration::from_millis(LONG_POLL_MS.unsigned_abs().into());
             return Err(BatchStreamError::Stalled {
-                position: self.position,
+                position: self.position(),
                 end,
                 waited: long_poll * EMPTY_RESPONSES_MAX,
             });
@@ -166,11 +204,12 @@ impl BatchStream {
     /// # Errors
     /// Fails if the header of that batch is malformed.
     pub fn next_batch(&mut self) -> Result<Option<FetchedBatch>, BatchStreamError> {
-        let offset = self.position;
+        let offset = self.position();
         let batch = FetchedBatch::take_next(&mut self.unread, offset)
             .map_err(|source| BatchStreamError::Corrupt { offset, source })?;
         if let Some(batch) = &batch {
-            (self.position, self.fetches_since_last_batch) = (batch.header.end_offset(), 0);
+            self.next_fetch.from_offset = batch.header.end_offset();
+            self.fetches_since_last_batch = 0;
         }
         Ok(batch)
     }

@@ -556,6 +556,9 @@ pub(super) struct AppendArgs {
 The printed offsets can have gaps, because control records, such as the first record of each epoch,
 are not printed.
 
+The exit code is 7 if the next records are gone, because of retention, compaction or a rollback.
+Without --from, the command begins with what compaction has left of the old records.
+
 Examples:
   quorate tail --bootstrap-server 127.0.0.1:9092
   quorate tail --bootstrap-server 127.0.0.1:9092 -n 10 -f
@@ -573,6 +576,9 @@ pub(super) struct TailArgs {
     /// Wait for new records at the end of the log
     #[arg(long, short)]
     pub follow: bool,
+    /// Skip the overwritten records that compaction has removed
+    #[arg(long)]
+    pub allow_skips: bool,
     /// Print one JSON object per record
     #[arg(long)]
     pub json: bool,

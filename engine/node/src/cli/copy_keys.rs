@@ -130,7 +130,7 @@ async fn remove_expiring_keys(source: &Client, copies: &mut Vec<KeyCopy>) -> Res
         return Ok(());
     };
     let mut expiring = BTreeSet::new();
-    let mut records = source.records(first).await?;
+    let mut records = source.records(first).await?.allow_skips();
     while records.position() <= last
         && let Some(record) = records.next().await.transpose()?
     {

@@ -54,6 +54,9 @@ pub enum CliError {
     /// A request to the quorum failed.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// A reader cannot continue, because the records at its position are gone.
+    #[error(transparent)]
+    Gap(BatchStreamError),
     /// The command gave up waiting for the quorum to complete the request.
     #[error("gave up after {seconds} s: {answers}")]
     NoAnswer {
@@ -314,6 +317,7 @@ impl From<BatchStreamError> for CliError {
     fn from(error: BatchStreamError) -> Self {
         match error {
             BatchStreamError::Client(error) => Self::Client(error),
+            BatchStreamError::Compacted(_) => Self::Gap(error),
             BatchStreamError::Corrupt { offset, source } => Self::Batch { offset, source },
             BatchStreamError::Stalled { waited, .. } => Self::NoAnswer {
                 seconds: waited.as_secs_f64(),
@@ -363,11 +367,13 @@ impl CliError {
         self
     }
 
-    /// Returns the process exit code: [`ServerError::exit_code`] for node errors, and 1 otherwise.
+    /// Returns the process exit code: [`ServerError::exit_code`] for node errors, 7 for a gap in
+    /// the log, and 1 otherwise.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Server(error) => error.exit_code(),
+            Self::Gap(_) => 7,
             _ => 1,
         }
     }

@@ -145,14 +145,14 @@ async fn execute(
         KeyCommand::Watch {
             prefix,
             from,
-            fail_on_skip,
+            allow_skips,
             ..
         } => {
             exit_when_stdout_closes()?;
             let prefix = arg_bytes_or_default(prefix, &[]);
             let mut watch = client.watch(prefix, *from).await?;
-            if *fail_on_skip {
-                watch = watch.fail_on_skip();
+            if *allow_skips {
+                watch = watch.allow_skips();
             }
             print_watch_events(watch, printer).await
         }

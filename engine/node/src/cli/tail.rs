@@ -4,10 +4,10 @@ use super::CliError;
 use super::args::{BootstrapAddresses, TailArgs};
 use super::connect::{connect_reader, run_client_command as run_on_quorum};
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
-use quorate_client::internal::{BatchSource, BatchStream};
+use quorate_client::internal::{BatchSource, BatchStream, BatchStreamError};
 use quorate_client::{Client, ClientError, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, decode_metadata_record};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_raft::Offset;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::collections::VecDeque;
@@ -52,8 +52,7 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
 }
 
 fn is_out_of_range(error: &CliError) -> bool {
-    matches!(error, CliError::Client(error)
-        if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE))
+    matches!(error, CliError::Gap(error) if error.is_out_of_range())
 }
 
 /// Prints the records at `from` and after it, or only the last `--lines` of them.
@@ -71,13 +70,15 @@ async fn print_from(
         from = find_tail_start_offset(client, from..end, count).await?;
     }
     let mut may_use_replicas = args.source.replicas.is_some();
+    let mut stream = BatchStream::new(from, BatchSource::Replicas);
+    match args.from {
+        _ if args.allow_skips => {}
+        Some(1..) => stream.refuse_skips(),
+        _ if args.follow => stream.refuse_skips_after_end(),
+        _ => {}
+    }
     loop {
         let leader = client.leader_address().cloned();
-        let source = match may_use_replicas {
-            true => BatchSource::Replicas,
-            false => BatchSource::Leader,
-        };
-        let mut stream = BatchStream::new(from, source);
         while fetch_more(client, &mut stream, (!args.follow).then_some(end)).await? {
             visit_records(&mut stream, |record| printer.print(record))?;
             printer.out.flush()?;
@@ -90,6 +91,7 @@ async fn print_from(
             return Ok(());
         }
         may_use_replicas = false;
+        stream.read_from_leader();
         from = stream.position();
         end = client.list_offsets(OffsetSpec::Latest).await?;
         if from >= end {
@@ -109,11 +111,11 @@ async fn fetch_more(
     let has_fetched = match end {
         Some(end) => stream.fetch_before(client, end).await,
         None => match stream.fetch(client).await {
-            Err(error @ ClientError::GaveUp { .. }) => {
+            Err(BatchStreamError::Client(error @ ClientError::GaveUp { .. })) => {
                 tracing::warn!(%error, "no leader responded: trying again");
                 Ok(true)
             }
-            fetched => fetched.map(|()| true).map_err(Into::into),
+            fetched => fetched.map(|()| true),
         },
     };
     if client.restored_at() != restored_at {
@@ -122,7 +124,10 @@ async fn fetch_more(
             stream.position()
         );
     }
-    Ok(has_fetched?)
+    has_fetched.map_err(|error| match error.is_out_of_range() {
+        true => CliError::Gap(error),
+        false => error.into(),
+    })
 }
 
 /// Returns the offset of the first of the last `count` records in `range`. Offsets have gaps, so

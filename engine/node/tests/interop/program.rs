@@ -24,8 +24,7 @@
 //! `QUORATE_USER` and `QUORATE_PASSWORD` enable a SCRAM-SHA-256 login, and `QUORATE_CERT` names a
 //! client certificate. Java reads the same settings from the file `QUORATE_SETTINGS`.
 //! With Java, confluent-kafka and franz-go, `QUORATE_CLIENT_ID` and `QUORATE_CLIENT_RACK` set the
-//! client id and the rack of `consume`. `QUORATE_RACK_RECHECK` sets how long franz-go stays at a
-//! replica.
+//! client id and the rack of `consume`. kafkajs takes the rack too.
 
 use crate::common::{scratch_dir, wait_for};
 use rustix::process::{Pid, Signal, kill_process_group};

@@ -6,7 +6,7 @@
 use crate::common::{TOPIC, TestResult, fault_voters, read_all, wait_for};
 use crate::interop::check::assert_read;
 use crate::interop::program::Program;
-use crate::interop::{CONFLUENT, Client, FRANZ_GO, JAVA};
+use crate::interop::{CONFLUENT, Client, FRANZ_GO, JAVA, KAFKAJS};
 use crate::quorum::transfer::ensure_leader;
 use quorate_raft::NodeId;
 use quorate_testbed::{Network, Voters, Witness};
@@ -52,7 +52,7 @@ struct Zones {
 }
 
 impl Zones {
-    fn start(client: &Client, environment: &[(&str, &str)]) -> TestResult<Self> {
+    fn start(client: &Client) -> TestResult<Self> {
         let tools = client.toolchain.prepare();
         let nodes = fault_voters(3).observers(1).network(Network::default());
         let mut nodes = nodes.configure()?;
@@ -74,7 +74,6 @@ impl Zones {
         ensure_leader(&nodes, 1);
         let consumers = REPLICAS.map(|id| {
             let mut command = tools.command(client.program);
-            command.envs(environment.iter().copied());
             // A relay decodes only connections with the client id of a node.
             command.env("QUORATE_CLIENT_ID", "raft-client-9");
             command.env("QUORATE_CLIENT_RACK", rack_of(id));
@@ -133,8 +132,7 @@ impl Zones {
 }
 
 fn read_in_own_rack_through_faults(client: &Client) -> TestResult {
-    // Without this setting, franz-go waits 30 minutes for a replica that it cannot reach.
-    let mut zones = Zones::start(client, &[("QUORATE_RACK_RECHECK", "10s")])?;
+    let mut zones = Zones::start(client)?;
     zones.wait_for_reads_in_own_racks();
     zones.read_through_lag();
 
@@ -166,12 +164,23 @@ fn read_in_own_rack_through_faults(client: &Client) -> TestResult {
     Ok(())
 }
 
+/// kafkajs would stay at a replica that refuses it, and rejoin its group after each refusal.
 #[test]
-fn franz_go_with_its_defaults_leaves_a_lagging_replica() -> TestResult {
-    let mut zones = Zones::start(&FRANZ_GO, &[])?;
-    zones.wait_for_reads_in_own_racks();
-    zones.read_through_lag();
-    zones.assert_each_record_read_once();
+fn kafkajs_with_a_rack_keeps_reading_while_its_follower_is_cut_off() -> TestResult {
+    let nodes = fault_voters(3).network(Network::default());
+    let nodes = nodes.setting_of(2, "broker.rack=near").start()?;
+    ensure_leader(&nodes, 1);
+    let mut command = KAFKAJS.toolchain.prepare().command(KAFKAJS.program);
+    command.env("QUORATE_CLIENT_RACK", "near");
+    let mut consumer = Program::start(command, &["subscribe", &nodes.bootstrap(), TOPIC]);
+    for value in ["first", "second", "third"] {
+        if value == "third" {
+            nodes.network().cut_off(2, nodes.others(2));
+        }
+        nodes.append(&format!("{value}\n"))?;
+        let is_last = |lines: &[String]| lines.last().is_some_and(|one| one.ends_with(value));
+        consumer.wait_until(&format!("the consumer reads {value}"), is_last);
+    }
     Ok(())
 }
 

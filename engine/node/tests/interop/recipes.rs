@@ -197,7 +197,14 @@ async fn check_cache(following: Command, lagging: Command, relisted: &str) -> Te
     // The last record of a log never expires.
     client.put("config/c", "3").await?;
     set_policy(&voter, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
-    let next = async || client.watch("", Some(tombstone)).await?.next().await;
+    let next = async || {
+        client
+            .watch("", Some(tombstone))
+            .await?
+            .allow_skips()
+            .next()
+            .await
+    };
     let deadline = Deadline::after(WAIT_TIMEOUT);
     while !matches!(
         tokio::time::timeout(WAIT_TIMEOUT, next()).await?,

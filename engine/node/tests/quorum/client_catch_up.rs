@@ -255,7 +255,15 @@ async fn copy_is_listed_again_if_a_tombstone_has_expired() -> TestResult {
     model.write([0], None).await?;
     let deadline = Deadline::after(WAIT_TIMEOUT);
     let from = Some(copy.position());
-    while model.client.watch("app/", from).await?.next().await.is_ok() {
+    while (model
+        .client
+        .watch("app/", from)
+        .await?
+        .allow_skips()
+        .next()
+        .await)
+        .is_ok()
+    {
         deadline.check("the tombstone expires");
         model.compact().await?;
     }

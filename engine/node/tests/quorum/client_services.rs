@@ -17,7 +17,7 @@ use tokio::runtime::Builder;
 use tokio::time::{sleep, timeout};
 
 /// Runs a command of this build, whichever release the voter runs.
-fn run_command(voter: &Voters, arguments: &[&str]) -> CommandResult {
+pub fn run_command(voter: &Voters, arguments: &[&str]) -> CommandResult {
     let server = format!("--bootstrap-server={}", voter.bootstrap());
     quorate(&[arguments, &[&server]].concat(), "", WAIT_TIMEOUT)
 }
@@ -36,7 +36,7 @@ pub async fn until(what: &str, mut is_done: impl AsyncFnMut() -> TestResult<bool
 }
 
 /// Writes other keys until the leader serves `offset` from its snapshot.
-async fn compact_past(client: &Client, offset: Offset) -> TestResult {
+pub async fn compact_past(client: &Client, offset: Offset) -> TestResult {
     until("a compaction", async || {
         client.put("filler", [0; 20_000]).await?;
         Ok(client
@@ -48,7 +48,7 @@ async fn compact_past(client: &Client, offset: Offset) -> TestResult {
     .await
 }
 
-async fn check_readers_behind_a_compaction(voter: &Voters) -> TestResult {
+async fn check_readers_behind_a_compaction(voter: &mut Voters) -> TestResult {
     set_policy(voter, &["cleanup.policy=compact"]).expect_success();
     let client = client_of(voter).await?;
     let pair = |value| ["db/host", "db/password"].map(|key| Write::put(key, value));
@@ -69,24 +69,31 @@ async fn check_readers_behind_a_compaction(voter: &Voters) -> TestResult {
     assert_eq!(values, ["newer", "new"]);
     assert!(followed.position() > newest);
 
-    let mut skipping = client.watch("db/", Some(from)).await?;
+    // The leader keeps the original records in its memory until it restarts.
+    voter.stop(1)?;
+    voter.restart(1)?;
+    let mut skipping = client.watch("db/", Some(from)).await?.allow_skips();
     assert_eq!(skipping.next().await?[0].key, "db/password");
     assert_eq!(skipping.skipped().map(|range| range.start), Some(from));
-    let mut failing = client.watch("db/", Some(from)).await?.fail_on_skip();
+    let mut failing = client.watch("db/", Some(from)).await?;
     assert!(matches!(failing.next().await, Err(KeyError::ListAgain(_))));
     let from = format!("--from={from}");
-    let watch = run_command(voter, &["watch", "db/", "--fail-on-skip", &from]);
-    assert_eq!(watch.status.code(), Some(7));
+    for flags in [&[][..], &["--fail-on-skip"]] {
+        let watch = run_command(voter, &[&["watch", "db/", &from], flags].concat());
+        assert_eq!((watch.status.code(), &watch.stdout[..]), (Some(7), ""));
+        assert!(watch.stderr.contains("--allow-skips"), "{watch:?}");
+    }
 
-    let mut current = client.watch("db/", None).await?.fail_on_skip();
+    let mut current = client.watch("db/", None).await?;
     client.put("db/host", "newest").await?;
     assert_eq!((current.next().await?.len(), current.skipped()), (1, None));
     Ok(())
 }
 
 #[tokio::test]
-async fn readers_behind_a_compaction_hold_changes_back_or_say_that_they_skip() -> TestResult {
-    check_readers_behind_a_compaction(&voter().setting(SMALL).start()?).await
+async fn readers_behind_a_compaction_hold_changes_back_or_fail_unless_they_may_skip() -> TestResult
+{
+    check_readers_behind_a_compaction(&mut voter().setting(SMALL).start()?).await
 }
 
 async fn check_pages(voter: &Voters) -> TestResult {
@@ -152,7 +159,7 @@ async fn pages_cover_a_prefix_once_and_a_deleted_prefix_leaves_its_neighbours() 
 async fn pages_and_compacted_reads_are_right_on_the_last_release() -> TestResult {
     let start = || last_release_voters(3).setting(SMALL).start();
     check_pages(&start()?).await?;
-    check_readers_behind_a_compaction(&start()?).await
+    check_readers_behind_a_compaction(&mut start()?).await
 }
 
 #[tokio::test]

@@ -160,7 +160,14 @@ async fn keys_survive_compaction_and_restore_and_a_stale_watch_must_relist() -> 
     let old = client.put("app/gone", "2").await?;
     let tombstone = client.delete("app/gone").await?;
     compact_past(&voter, tombstone.0);
-    let next = async |from| client.watch("", Some(from)).await?.next().await;
+    let next = async |from| {
+        client
+            .watch("", Some(from))
+            .await?
+            .allow_skips()
+            .next()
+            .await
+    };
     wait_for("the tombstone expires", || {
         let result = block_in_place(|| Handle::current().block_on(next(tombstone)));
         matches!(result, Err(KeyError::ListAgain(_))).then_some(())

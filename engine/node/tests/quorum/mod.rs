@@ -37,6 +37,7 @@ mod epoch_ends;
 mod expiry;
 mod far_transfers;
 mod final_errors;
+mod gaps;
 mod graceful;
 mod group_members;
 mod groups;

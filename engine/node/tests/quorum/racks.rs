@@ -1,12 +1,13 @@
 //! Tests how the nodes report `broker.rack`, and how the leader chooses a replica for a consumer's
 //! rack (KIP-392). `interop/racks.rs` tests the same with Kafka's clients.
 
+use crate::common::stranger::{Stranger, decode_answer, frame};
 use crate::common::{
-    AuthMethod, Secured, TOPIC, TestResult, WAIT_TIMEOUT, call, run, voters, wait_for,
+    AuthMethod, Secured, TOPIC, TestResult, WAIT_TIMEOUT, call, fault_voters, run, voters, wait_for,
 };
 use crate::quorum::transfer::ensure_leader;
 use quorate_net::blocking_client::BlockingClient;
-use quorate_raft::{ErrorCode, NodeId, Offset};
+use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 use quorate_testbed::{Voters, VotersBuilder};
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::describe_topic_partitions::{
@@ -16,7 +17,7 @@ use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
 };
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse};
-use quorate_wire::{ApiRequest, Uuid};
+use quorate_wire::{ApiKey, ApiRequest, Uuid, Writer};
 use std::collections::BTreeMap;
 
 /// Describes three voters and observers for the remaining `racks`. Node N gets entry N - 1, where
@@ -48,6 +49,8 @@ fn wait_for_racks(nodes: &Voters, id: NodeId, racks: &[&str]) -> MetadataRespons
 struct Consumer {
     connection: BlockingClient,
     rack: &'static str,
+    /// The leader epoch that the consumer knows, or -1.
+    epoch: Epoch,
 }
 
 impl Consumer {
@@ -56,16 +59,21 @@ impl Consumer {
         let connection =
             BlockingClient::connect("127.0.0.1", port, "racks", WAIT_TIMEOUT, security);
         let connection = connection.expect("a node");
-        Self { connection, rack }
+        Self {
+            connection,
+            rack,
+            epoch: Epoch(-1),
+        }
     }
 
-    fn fetch_response(&mut self, offset: i64) -> FetchResponse {
+    fn request(&self, offset: i64) -> FetchRequest {
         let partition = FetchPartition {
+            current_leader_epoch: self.epoch,
             fetch_offset: Offset(offset),
             partition_max_bytes: 1 << 20,
             ..Default::default()
         };
-        let request = FetchRequest {
+        FetchRequest {
             rack_id: self.rack.to_owned(),
             topics: vec![FetchTopic {
                 topic: TOPIC.to_owned(),
@@ -73,8 +81,12 @@ impl Consumer {
                 partitions: vec![partition],
             }],
             ..Default::default()
-        };
-        let response = self.connection.ask(&ApiRequest::from(request));
+        }
+    }
+
+    fn fetch_response(&mut self, offset: i64) -> FetchResponse {
+        let request = ApiRequest::from(self.request(offset));
+        let response = self.connection.ask(&request);
         let response = response.expect("a response").try_into();
         response.expect("a Fetch response")
     }
@@ -203,5 +215,75 @@ fn leader_serves_a_consumer_that_returns_and_redirects_it_again_later() -> TestR
         assert_eq!(consumer.wait_for_redirect(), 2);
         consumer.assert_served();
     }
+    Ok(())
+}
+
+#[test]
+fn replicas_keep_their_consumers_while_a_hung_leader_is_replaced() -> TestResult {
+    let racks = ["a", "b", "c", "d"];
+    let nodes = (1..)
+        .zip(racks)
+        .fold(fault_voters(3).observers(1), |nodes, (id, rack)| {
+            nodes.setting_of(id, format!("broker.rack={rack}"))
+        });
+    let nodes = nodes.start()?;
+    nodes.append("one\n")?;
+    // A slow election rightly ends the wait, so only an attempt with a prompt one counts.
+    wait_for("an election without a refusal", || {
+        ensure_leader(&nodes, 1);
+        let epoch = nodes.try_leader()?.leader_epoch;
+        let mut consumers = [(2, "b"), (3, "c"), (4, "d")].map(|(id, rack)| {
+            let mut consumer = Consumer::connect(&nodes, id, rack);
+            consumer.epoch = epoch;
+            consumer.assert_served();
+            consumer
+        });
+        let mut stranger = Consumer::connect(&nodes, 4, "a");
+        stranger.epoch = epoch;
+        nodes.pause(1).expect("a process");
+        let mut is_kept = true;
+        wait_for("the observer has the new epoch", || {
+            let is_replaced = stranger.fetch(0).error_code == ErrorCode::FENCED_LEADER_EPOCH;
+            for consumer in &mut consumers {
+                let response = consumer.fetch(0);
+                is_kept &= response.error_code.is_none() && response.preferred_read_replica < 0;
+            }
+            is_replaced.then_some(())
+        });
+        nodes.resume(1).expect("a process");
+        is_kept.then(|| consumers.iter_mut().for_each(Consumer::assert_served))
+    });
+    Ok(())
+}
+
+#[test]
+fn leader_redirects_no_client_that_would_stay_at_a_failed_replica() -> TestResult {
+    const VERSION: i16 = 11;
+    let nodes = nodes_in(&["a", "b", "c"]).start()?;
+    ensure_leader(&nodes, 1);
+    nodes.append("one\n")?;
+    let mut consumer = Consumer::connect(&nodes, 1, "b");
+    let replica_for = |consumer: &Consumer, handshake_version| {
+        let mut link = Stranger::connect(&nodes.address(1));
+        link.send(&frame(ApiKey::ApiVersions.code(), handshake_version, &[]));
+        link.receive().expect("the versions");
+        let mut body = Writer::new();
+        consumer
+            .request(0)
+            .encode(VERSION, &mut body)
+            .expect("it fits");
+        link.send(&frame(ApiKey::Fetch.code(), VERSION, body.as_bytes()));
+        let response = decode_answer(ApiKey::Fetch, VERSION, link.receive().expect("a response"));
+        let response: FetchResponse = response.expect("valid").try_into().expect("a Fetch");
+        response.responses[0].partitions[0].preferred_read_replica
+    };
+    wait_for("aiokafka is redirected", || {
+        (replica_for(&consumer, 0) == 2).then_some(())
+    });
+    assert_eq!(replica_for(&consumer, 2), -1, "kafkajs");
+    consumer.epoch = nodes.leader()?.leader_epoch;
+    wait_for("an older sarama is redirected", || {
+        (replica_for(&consumer, 2) == 2).then_some(())
+    });
     Ok(())
 }

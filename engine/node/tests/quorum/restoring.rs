@@ -115,7 +115,10 @@ pub fn save(voters: &Voters, backup: &Path) {
 /// Asserts that `quorate tail`, the client library and librdkafka all read exactly `expected`,
 /// starting at offset `from`.
 pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult {
-    let tailed = run_client(voters, &["tail", "--from", &from.to_string()]);
+    let tailed = run_client(
+        voters,
+        &["tail", "--allow-skips", "--from", &from.to_string()],
+    );
     let values = tailed.lines().filter_map(|line| line.split_once(": "));
     let tailed: String = values.map(|(_, value)| format!("{value}\n")).collect();
     assert_eq!(tailed, expected, "tail");

@@ -11,7 +11,7 @@ use crate::work::batch_check::BatchRules;
 use quorate_net::connection_set::Origin;
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
-use quorate_raft::{Endpoint, ErrorCode, Instant, LeaderInfo, NodeId, Role};
+use quorate_raft::{Endpoint, Epoch, ErrorCode, Instant, LeaderInfo, NodeId, Role};
 use quorate_security::Guard;
 use quorate_wire::describe_configs::DescribedConfig;
 use quorate_wire::problems::Problems;
@@ -76,6 +76,8 @@ pub(crate) struct Broker {
     pub(super) lease_checked_at: Instant,
     /// The last node that was known to lead, which outlasts a loss of contact with it.
     last_leader_id: Option<NodeId>,
+    /// The first epoch in which this process has led, or followed the log of a leader.
+    pub(super) first_followed_epoch: Option<Epoch>,
     /// Whether appends are rejected because the node is shutting down.
     pub(super) refuses_appends: bool,
     pub(super) access_table_publisher: AccessTablePublisher,
@@ -97,6 +99,7 @@ impl Broker {
             is_lagging_observer: false,
             lease_checked_at: Instant(0),
             last_leader_id: None,
+            first_followed_epoch: None,
             refuses_appends: false,
             access_table_publisher: AccessTablePublisher::default(),
             delayed_voter_promotions: Vec::new(),
@@ -107,6 +110,9 @@ impl Broker {
         let raft = replica.raft();
         self.lease_checked_at = now.instant;
         self.last_leader_id = raft.leader_id().or(self.last_leader_id);
+        if self.first_followed_epoch.is_none() && raft.follows_leader(now.instant) {
+            self.first_followed_epoch = Some(raft.epoch());
+        }
         self.has_lease = raft.leads_for_sure(now.instant);
         self.is_lagging_observer = self.options.observer_lag_max_ms.is_some_and(|max_ms| {
             !raft.is_voter() && raft.lag_ms(now.instant).is_none_or(|ms| ms > max_ms)

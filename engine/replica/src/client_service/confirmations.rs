@@ -87,9 +87,12 @@ pub(super) fn needs_leadership_confirmation(cx: &Context, request: &ApiRequest) 
         // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
         ApiRequest::Fetch(request) => {
             let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
-            let end = replica.raft().log_end_offset();
-            asked.any(|one| one.fetch_offset > end && !one.is_repair)
-                && broker.serves_reads(replica)
+            let raft = replica.raft();
+            asked.any(|one| {
+                let seen_end = one.options.read.seen_end.as_ref().map(|end| end.offset);
+                one.fetch_offset > raft.log_end_offset() && !one.is_repair
+                    || seen_end > raft.high_watermark()
+            }) && broker.serves_reads(replica)
         }
         ApiRequest::JoinGroup(_)
         | ApiRequest::SyncGroup(_)

@@ -10,15 +10,21 @@
 //! stricter lag limit, or be unreachable for this client alone. A second redirect would then bounce
 //! the consumer between the two nodes, and it would read nothing. So if a redirect has yielded no
 //! record, the leader serves the consumer itself for a while, and doubles that time at each repeat.
+//!
+//! That also covers a consumer whose metadata lacks the replica, because it returns at once. But
+//! kafkajs and librdkafka before 2.1 do not return before their timer expires, and kafkajs rejoins
+//! its group after each refusal. The leader therefore never redirects these clients.
 
 use super::broker::Broker;
 use super::context::{ConnectionKey, Context, PendingRequests, Requester};
 use super::reads::leader_epoch_error;
 use crate::replica::Replica;
 use crate::work::response::{Answer, Lane};
+use quorate_net::connection_set::Origin;
 use quorate_raft::{Instant, NodeId, Offset, ReplicaDescription, Role};
 use quorate_wire::fetch::{
-    FetchOptions, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
+    FetchOptions, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse,
+    FetchTopicResponse,
 };
 use std::collections::HashMap;
 
@@ -109,6 +115,7 @@ impl RackRedirects {
             && broker.has_lease
             && nodes.own_rack() != Some(&request.rack_id)
             && requester.connection_set != Lane::Controllers
+            && can_leave_replica(origin, asked)
             // Quorate's own client chooses its replica itself.
             && asked.options == FetchOptions::default()
             && (broker.topic_error(origin, &topic.topic, topic.topic_id, asked.partition)).is_none()
@@ -145,6 +152,12 @@ impl RackRedirects {
             ..Default::default()
         })
     }
+}
+
+/// Returns whether the client goes back to the leader if its replica is unknown or fails. Those
+/// that stay send Fetch version 11 without a leader epoch, which otherwise only aiokafka does.
+fn can_leave_replica(origin: Origin, asked: &FetchPartition) -> bool {
+    origin.version > 11 || asked.current_leader_epoch.0 >= 0 || origin.slot.may_be_aiokafka()
 }
 
 /// Returns those of `nodes` that are caught up, have the log up to `offset`, and appear in the
@@ -225,7 +238,7 @@ impl RedirectBackoff {
 mod tests {
     use super::*;
     use quorate_net::Slot;
-    use quorate_net::connection_set::{ConnectionId, Origin};
+    use quorate_net::connection_set::ConnectionId;
     use quorate_wire::ApiKey;
 
     #[test]

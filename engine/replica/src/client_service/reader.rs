@@ -2,14 +2,16 @@
 
 use super::broker::Broker;
 use super::context::Requester;
-use super::replica_reads::FetchSource;
+use super::replica_reads::{FetchSource, ReplicaLimit};
 use crate::replica::{Replica, batches_end_offset};
 use crate::work::response::Lane;
 use bytes::Bytes;
 use quorate_format::BatchHeader;
 use quorate_format::ConditionSupport;
 use quorate_raft::{Instant, Offset};
-use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse, KeyFilter};
+use quorate_wire::fetch::{
+    CommittedEnd, FetchPartitionResponse, FetchRequest, FetchResponse, KeyFilter,
+};
 
 /// A consumer Fetch in progress, which may be waiting for new records or for a disk read.
 pub(super) struct ConsumerFetch {
@@ -34,12 +36,14 @@ pub(super) struct ConsumerFetch {
     /// The request's key filter. If present, it always has a prefix.
     pub key_filter: Option<Box<KeyFilter>>,
     pub hides_control_records: bool,
-    /// Whether the Fetch comes from an archive, which also wants overwritten records.
+    /// Whether the reader also wants the overwritten records that the leader still has.
     pub prefers_uncompacted: bool,
     /// Whether the Fetch comes from a node that is repairing its log and needs unmodified batches.
     pub is_log_repair: bool,
-    /// The lag up to which a follower or an observer may serve the Fetch, if one may.
-    pub replica_lag_max_ms: Option<u64>,
+    /// The condition under which a follower or an observer may serve the Fetch, if one may.
+    pub replica_limit: Option<ReplicaLimit>,
+    /// The end of the log that the reader has seen elsewhere, until it is compared with this log.
+    pub unverified_end: Option<SeenEnd>,
     /// Whether the response names the end of the committed log, by which a rollback shows.
     pub wants_committed_end: bool,
     /// Whether the Fetch has waited for a commit.
@@ -47,6 +51,13 @@ pub(super) struct ConsumerFetch {
     /// The time since which the Fetch has had something to read: its arrival or its last wake-up.
     pub ready_since: Instant,
     pub deadline: Instant,
+}
+
+/// The end of the committed log in a reader's last response.
+pub(super) struct SeenEnd {
+    pub end: CommittedEnd,
+    /// Whether the Fetch also fails if the log is too compacted for a comparison.
+    pub needs_proof: bool,
 }
 
 /// Returns whether the client may be segmentio/kafka-go's `Reader`, which delivers control records
@@ -65,14 +76,15 @@ impl ConsumerFetch {
     /// Returns the capacity in which this node serves the Fetch, or `None` if it must refuse.
     #[inline]
     pub(super) fn source(&self, broker: &Broker, replica: &Replica) -> Option<FetchSource> {
-        broker.fetch_source(replica, self.replica_lag_max_ms)
+        broker.fetch_source(replica, self.replica_limit)
     }
 
     /// Returns the key prefix if the Fetch waits only for records with that prefix. A list also
-    /// waits for an offset.
+    /// waits for an offset, as does a reader whose seen end is not verified.
     pub(super) fn watched_prefix(&self) -> Option<&Bytes> {
         let filter = self.key_filter.as_ref()?;
-        (filter.prefix.as_ref()).filter(|_| filter.wanted_end == Offset(i64::MAX))
+        let awaits_offset = filter.wanted_end < Offset(i64::MAX) || self.unverified_end.is_some();
+        filter.prefix.as_ref().filter(|_| !awaits_offset)
     }
 
     /// Returns the size limit of the next read.
@@ -121,19 +133,16 @@ impl ConsumerFetch {
 
     /// Returns the offset and the limits of a Fetch that needs no special handling. Readers with
     /// equal values can share one read.
-    pub(super) fn shareable_read_params(&self) -> Option<(Offset, usize, Option<u64>)> {
+    pub(super) fn shareable_read_params(&self) -> Option<(Offset, usize, Option<ReplicaLimit>)> {
         let is_plain = self.requester.connection_set != Lane::Controllers
             && !self.hides_control_records
             && !self.prefers_uncompacted
+            && self.unverified_end.is_none()
             && self.key_filter.is_none()
             && self.min_bytes_remaining <= 1
             && self.next_read_offset == self.requested_offset
             && self.tombstones_needed_from < Offset(0);
-        is_plain.then_some((
-            self.requested_offset,
-            self.bytes_max,
-            self.replica_lag_max_ms,
-        ))
+        is_plain.then_some((self.requested_offset, self.bytes_max, self.replica_limit))
     }
 
     /// Moves the reader to `end` after its key filter has scanned all earlier records.

@@ -21,9 +21,9 @@ mod watches;
 use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester, non_negative_ms};
 use super::read_ahead::ReadAhead;
-use super::reader::{ConsumerFetch, client_exposes_control_records};
+use super::reader::{ConsumerFetch, SeenEnd, client_exposes_control_records};
 use super::reader_stats::ReaderStats;
-use super::replica_reads::{FetchSource, replica_lag_max_ms};
+use super::replica_reads::{FetchSource, replica_limit};
 use crate::now::Now;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use crate::work::response::{Answer, Lane};
@@ -124,7 +124,13 @@ impl PendingRequests for ConsumerFetches {
         replica: &Replica,
         responses: &mut Vec<Answer>,
     ) {
-        self.parked_fetches.wake_all(|reader| {
+        let stay = |reader: &ConsumerFetch| {
+            matches!(
+                reader.source(broker, replica),
+                Some(FetchSource::Replica { .. })
+            )
+        };
+        self.parked_fetches.wake_unless(stay, |reader| {
             let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             responses.push(fetch_error_response(broker, replica, reader, error));
         });
@@ -182,6 +188,7 @@ impl ConsumerFetches {
                     cx.broker,
                     cx.replica,
                     requester,
+                    &request.rack_id,
                     topic,
                     partition,
                     found.is_some(),
@@ -232,9 +239,13 @@ impl ConsumerFetches {
             tombstones_needed_from: asked.tombstones_from,
             key_filter: None,
             hides_control_records: client_exposes_control_records(requester, request),
-            prefers_uncompacted: read.prefers_uncompacted && key_filter.prefix.is_none(),
+            prefers_uncompacted: read.prefers_uncompacted && !key_filter.skips_replaced,
             is_log_repair: asked.is_repair && requester.connection_set == Lane::Controllers,
-            replica_lag_max_ms: replica_lag_max_ms(request, asked),
+            replica_limit: replica_limit(request, asked),
+            unverified_end: read.seen_end.clone().map(|end| SeenEnd {
+                end,
+                needs_proof: read.requires_seen_end,
+            }),
             wants_committed_end: read.wants_committed_end || key_filter.prefix.is_some(),
             was_parked: false,
             ready_since: cx.now.instant,
@@ -313,10 +324,17 @@ impl ConsumerFetches {
             let Some(source) = reader.source(cx.broker, cx.replica) else {
                 break ErrorCode::NOT_LEADER_OR_FOLLOWER;
             };
+            match continuity::verify_seen_end(cx.replica, &mut reader) {
+                Ok(true) => {}
+                Ok(false) if may_wait => return self.parked_fetches.park(cx.replica, reader),
+                Ok(false) => break ErrorCode::OFFSET_NOT_AVAILABLE,
+                Err(error) => break error,
+            }
             if reader.needs_removed_tombstones(cx.replica) {
                 break ErrorCode::OFFSET_OUT_OF_RANGE;
             }
             let read = if reader.key_filter.is_none() {
+                continuity::report_if_reading_snapshot(cx.replica, &mut reader);
                 self.read_next_batches(cx, &reader)
             } else if filters::skip_unneeded_log_ranges(cx, &mut reader) {
                 break ErrorCode::NONE;
@@ -336,10 +354,13 @@ impl ConsumerFetches {
                 }
                 CommittedRead::Pending(id) => return self.wait_for_disk(id, reader),
                 CommittedRead::Busy => return self.wait_for_memory(cx.now, reader),
-                CommittedRead::AtEnd | CommittedRead::NotAvailable if may_wait => {
+                // A node that has a source but no leader keeps its readers through an election.
+                CommittedRead::AtEnd | CommittedRead::NotAvailable | CommittedRead::NotLeader
+                    if may_wait =>
+                {
                     return self.parked_fetches.park(cx.replica, reader);
                 }
-                CommittedRead::AtEnd => break ErrorCode::NONE,
+                CommittedRead::AtEnd | CommittedRead::NotLeader => break ErrorCode::NONE,
                 // A reader of a replica is better off at another node.
                 CommittedRead::NotAvailable
                     if reader.was_parked && source == FetchSource::Leader =>
@@ -349,7 +370,6 @@ impl ConsumerFetches {
                 }
                 CommittedRead::NotAvailable => break ErrorCode::OFFSET_NOT_AVAILABLE,
                 CommittedRead::OutOfRange => break ErrorCode::OFFSET_OUT_OF_RANGE,
-                CommittedRead::NotLeader => break ErrorCode::NOT_LEADER_OR_FOLLOWER,
             }
         };
         cx.responses
@@ -538,6 +558,7 @@ impl ConsumerFetches {
             && bytes <= SHARE_BYTES.min(self.response_budget.last)
         {
             self.account_for_records(cx.now, reader, bytes);
+            continuity::report_if_reading_snapshot(cx.replica, reader);
             let to = reader.partition_mut();
             to.records = cx.replica.recycled_record_buffer();
             to.records.extend_from_slice(&from.records);
@@ -573,6 +594,7 @@ fn fetch_partition_error(
     broker: &Broker,
     replica: &Replica,
     requester: Requester,
+    rack: &str,
     topic: &FetchTopic,
     partition: &FetchPartition,
     again: bool,
@@ -593,8 +615,10 @@ fn fetch_partition_error(
     if partition.is_repair && partition.fetch_offset < replica.raft().log_start_offset() {
         return Some(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    leader_epoch_error(replica, partition.current_leader_epoch)
-        .or_else(|| continuity::seen_end_error(broker, replica, &partition.options.read))
+    let epoch = partition.current_leader_epoch;
+    leader_epoch_error(replica, epoch).filter(|error| {
+        *error != ErrorCode::FENCED_LEADER_EPOCH || !broker.keeps_consumer_of_epoch(rack, epoch)
+    })
 }
 
 /// Returns an error code if the client specified a leader epoch other than the current one.

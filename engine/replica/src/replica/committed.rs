@@ -182,13 +182,18 @@ impl Replica {
         bytes_max: usize,
         end: Option<Offset>,
     ) -> CommittedRead {
-        let is_available = self.raft.role() == Role::Leader
-            && from >= self.lowest_valid_fetch_offset()
-            && from >= self.uncompacted_start_offset();
+        let is_available = self.serves_uncompacted(from);
         match end {
             Some(end) if is_available && from < end => self.read_uncompacted(from, bytes_max, end),
             _ => self.read_below(from, bytes_max, end),
         }
+    }
+
+    /// Returns whether [`Self::read_preferring_uncompacted`] has the original batches at `from`.
+    pub(crate) fn serves_uncompacted(&self, from: Offset) -> bool {
+        self.raft.role() == Role::Leader
+            && from >= self.lowest_valid_fetch_offset()
+            && from >= self.uncompacted_start_offset()
     }
 
     /// Returns the offset below which a consumer has missed records that retention has removed.

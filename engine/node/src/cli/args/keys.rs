@@ -109,8 +109,7 @@ Examples:
     /// Print each change of the keys that begin with a prefix
     #[command(after_help = "\
 The exit code is 7 if the log does not contain all changes since the requested offset. In that case,
-run `quorate list` again, and watch from the end offset of that list. On a compacted log, a watch
-that lags skips overwritten values, and says so on standard error.
+run `quorate list` again, and watch from the end offset of that list.
 
 Examples:
   quorate watch workers/ --from 4
@@ -121,8 +120,11 @@ Examples:
         /// Offset from which to print changes [default: the end of the log]
         #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
         from: Option<Offset>,
-        /// Exit with code 7 instead of skipping overwritten values
+        /// Skip the values that compaction has removed, even parts of an atomic write
         #[arg(long)]
+        allow_skips: bool,
+        /// Exit with code 7 instead of skipping values, which is the default
+        #[arg(long, hide = true, conflicts_with = "allow_skips")]
         fail_on_skip: bool,
         #[command(flatten)]
         source: ReplicaReads,

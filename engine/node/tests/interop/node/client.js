@@ -70,7 +70,8 @@ async function write(kafka, topic) {
 async function subscribe(kafka, topic) {
   // It looks for the next coordinator only after its last retry, and each retry waits for a Fetch.
   const quick = { maxWaitTimeInMs: 500, retry: { retries: 2 } };
-  const consumer = kafka.consumer({ groupId: "readers", ...quick });
+  const rackId = process.env.QUORATE_CLIENT_RACK ?? "";
+  const consumer = kafka.consumer({ groupId: "readers", rackId, ...quick });
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({

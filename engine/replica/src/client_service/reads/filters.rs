@@ -150,16 +150,6 @@ fn read_scattered_values(cx: &mut Context, reader: &ConsumerFetch) -> Option<Com
     cx.replica.read_ranges(&ranges, reader.bytes_max)
 }
 
-/// Marks the response as compacted if the next read comes from the snapshot, because the client may
-/// then miss values that were overwritten.
-fn report_if_reading_snapshot(cx: &Context, reader: &mut ConsumerFetch) {
-    let segments_start = cx.replica.first_offset_from_segments();
-    if reader.next_read_offset < segments_start {
-        let partition = reader.partition_mut();
-        partition.report_compacted_read(Some(segments_start));
-    }
-}
-
 /// Notes in the response of a list if the index hides values for records that are not committed.
 fn report_uncommitted_skips(cx: &Context, reader: &mut ConsumerFetch) {
     if let Some(list_start) = reader.list_start_offset()
@@ -216,7 +206,7 @@ impl ConsumerFetches {
         if awaits_key_index(cx, reader) {
             return Some(CommittedRead::NotAvailable);
         }
-        report_if_reading_snapshot(cx, reader);
+        super::continuity::report_if_reading_snapshot(cx.replica, reader);
         if self.has_free_filter_slot() {
             let scattered = read_scattered_values(cx, reader);
             return Some(scattered.unwrap_or_else(|| self.read_next_batches(cx, reader)));

@@ -57,6 +57,20 @@ impl ParkedFetches {
         }
     }
 
+    /// Passes all watches to `wake`, and the other readers unless they may `stay`.
+    pub(super) fn wake_unless(
+        &mut self,
+        stay: impl Fn(&ConsumerFetch) -> bool,
+        mut wake: impl FnMut(ConsumerFetch),
+    ) {
+        self.watches.wake_due(Instant(u64::MAX), &mut wake);
+        self.readers
+            .extract_if(.., |reader| !stay(reader))
+            .for_each(wake);
+        self.earliest_reader_deadline
+            .take_if(|_| self.readers.is_empty());
+    }
+
     /// Passes all readers to `wake`.
     pub(super) fn wake_all(&mut self, wake: impl FnMut(ConsumerFetch)) {
         self.wake_due(Instant(u64::MAX), wake);

@@ -34,7 +34,7 @@ pub(super) fn fetch_error_response(
     // Report the filter's progress first. The client's next Fetch gets the error.
     if !reader.has_skipped_records() {
         reader.partition_mut().error_code = error_for_version(ApiKey::Fetch, origin.version, error);
-        if !error.is_none() && reader.replica_lag_max_ms.is_some() {
+        if !error.is_none() && reader.replica_limit.is_some() {
             reader.partition_mut().preferred_read_replica =
                 broker.fallback_read_node().unwrap_or(-1);
         }
@@ -83,6 +83,8 @@ pub(super) fn add_leader_hint_to_fetch(
 /// Builds the response for a Fetch that stops waiting without any records.
 pub(super) fn empty_response(broker: &Broker, replica: &Replica, reader: ConsumerFetch) -> Answer {
     let error = match replica.raft().high_watermark() {
+        // The response would replace the reader's seen end without a comparison.
+        Some(_) if reader.unverified_end.is_some() => ErrorCode::OFFSET_NOT_AVAILABLE,
         Some(_) if reader.source(broker, replica).is_some() => ErrorCode::NONE,
         Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         None => ErrorCode::OFFSET_NOT_AVAILABLE,
@@ -105,9 +107,7 @@ pub(super) fn fill_response_offsets(
     let lag_ms = match source {
         Some(FetchSource::Replica { behind_ms }) => Some(behind_ms),
         // The node has stopped serving since the read, so the reader must not count on it.
-        None if reader.replica_lag_max_ms.is_some() => {
-            replica.raft().behind_ms(broker.lease_checked_at)
-        }
+        None if reader.replica_limit.is_some() => replica.raft().behind_ms(broker.lease_checked_at),
         _ => None,
     };
     if reader.wants_committed_end {

@@ -65,8 +65,8 @@ impl Default for KeyFilter {
 pub struct ReadOptions {
     /// The offset of a record whose age the consumer wants. Only the leader knows it.
     pub age_of: Option<Offset>,
-    /// Whether a consumer without a key prefix wants the batches as they were appended, for as long
-    /// as the server has them, although a compaction has hidden them.
+    /// Whether a consumer wants the batches as they were appended, for as long as the leader has
+    /// them, although a compaction has hidden them. The first round of a list cannot ask for that.
     pub prefers_uncompacted: bool,
     /// The time within which a follower or an observer must have had all committed records to serve
     /// the Fetch, or `None` if only the leader may.

@@ -52,7 +52,8 @@ pub struct ObserverLag {
 pub struct ConsumerReport {
     /// The end of the node's committed log, if the request has asked for it and the node knows it.
     pub committed_end: Option<CommittedEnd>,
-    /// Whether the scan has read compacted records. Only a Fetch with a key prefix learns this.
+    /// Whether the scan has read compacted records. Only a Fetch that gets the committed end
+    /// learns this, and a node of 0.8.0 tells only one with a key prefix.
     pub has_read_compacted: Option<bool>,
     /// Whether a list may have skipped a value because of a record that is not committed.
     pub has_uncommitted_skips: bool,

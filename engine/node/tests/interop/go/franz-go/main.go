@@ -41,10 +41,6 @@ func connect(options ...kgo.Opt) *kgo.Client {
 		options = append(options, kgo.ClientID(id))
 	}
 	options = append(options, kgo.Rack(os.Getenv("QUORATE_CLIENT_RACK")))
-	if text := os.Getenv("QUORATE_RACK_RECHECK"); text != "" {
-		interval := driver.Must(time.ParseDuration(text))
-		options = append(options, kgo.RecheckPreferredReplicaInterval(interval))
-	}
 	if config := driver.TLS(); config != nil {
 		options = append(options, kgo.DialTLSConfig(config))
 	}
