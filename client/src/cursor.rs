@@ -25,7 +25,7 @@ const LIST_SCAN_MS_MAX: i32 = 100;
 /// otherwise turn one response into gigabytes.
 const DECODED_BYTES_MAX: usize = 4 << 20;
 
-/// The estimated memory of a decoded record or header, in addition to its key and value.
+/// The estimated memory of a decoded record, in addition to its key, value and headers.
 const RECORD_OVERHEAD_BYTES: usize = 100;
 
 pub(crate) struct LogCursor {
@@ -319,9 +319,8 @@ fn may_be_rolled_back(spec: &FetchSpec, fetched: &FetchedRecords) -> bool {
 }
 
 fn record_memory_bytes(record: &Record) -> usize {
-    let own = (record.key.unwrap_or_default(), record.value);
-    let pairs = record.headers.iter().chain([&own]);
-    pairs
-        .map(|(key, value)| RECORD_OVERHEAD_BYTES + key.len() + value.map_or(0, <[u8]>::len))
-        .sum()
+    let parts = record.key.iter().chain(&record.value);
+    RECORD_OVERHEAD_BYTES
+        + record.headers.size_bytes()
+        + parts.map(|part| part.len()).sum::<usize>()
 }

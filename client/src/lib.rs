@@ -144,7 +144,9 @@ pub use key_error::KeyError;
 pub use lock::{Lock, LockOwner, LockOwners, Registration};
 pub use options::ClientOptions;
 pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};
-pub use quorate_format::{BatchBuilder, BatchError, FailedCondition, Header, NewRecord, Record};
+pub use quorate_format::{
+    BatchBuilder, BatchError, FailedCondition, Header, Headers, NewRecord, Record,
+};
 pub use quorate_net::outbound::{OutboundError, UnsupportedVersion};
 pub use quorate_security::{ClientSecurity, Files, SecurityError};
 pub use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};

@@ -9,7 +9,7 @@ use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
 use bytes::Bytes;
 use futures_core::{FusedStream, Stream};
-use quorate_format::Record;
+use quorate_format::{Headers, Record};
 use quorate_types::Offset;
 use quorate_wire::ApiKey;
 use std::fmt;
@@ -49,22 +49,18 @@ pub struct LogRecord {
     /// The record's value, or `None` for a tombstone.
     pub value: Option<Bytes>,
     /// The names and values of the record's headers, in order.
-    pub headers: Vec<(Bytes, Option<Bytes>)>,
+    pub headers: Headers<Bytes>,
 }
 
 impl LogRecord {
     fn from_record(record: &Record) -> Self {
         let copy = Bytes::copy_from_slice;
-        let headers = record
-            .headers
-            .iter()
-            .map(|(name, value)| (copy(name), value.map(copy)));
         Self {
             offset: record.offset,
             timestamp: record.timestamp,
             key: record.key.map(copy),
             value: record.value.map(copy),
-            headers: headers.collect(),
+            headers: record.headers.copy_to_owned(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Converts between the packed corpus and libFuzzer's layout, which has one subdirectory of `DIR`
 //! per target: `cargo run -p quorate-fuzz --example corpus -- unpack DIR` (or `pack DIR`).
 
-use quorate_fuzz::{TARGETS, corpus};
+use quorate_fuzz::{corpus, target_names};
 use std::path::Path;
 use std::{fs, io};
 
@@ -17,7 +17,7 @@ fn main() -> io::Result<()> {
     let [what, dir] = &arguments[..] else {
         return Err(io::Error::other("usage: pack DIR or unpack DIR"));
     };
-    for (target, _) in TARGETS {
+    for target in target_names() {
         let dir = Path::new(dir).join(target);
         match &what[..] {
             "pack" => pack_corpus(target, &dir)?,

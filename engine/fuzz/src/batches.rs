@@ -64,9 +64,18 @@ fn decode_batch_records(batch: &[u8]) {
         RefusedBatchRecord::from_control_batch(batch),
         ConditionSettings::from_control_batch(batch),
     );
-    let Ok(all) = records(batch) else { return };
-    for record in all.flatten() {
+    // Readers allow far more, so only a batch within the limit is read as they read it.
+    let mut decompressor = Decompressor::new();
+    if records(batch).is_err() && decompressor.check(batch, DECOMPRESSED_BYTES_MAX).is_err() {
+        return;
+    }
+    for record in decompressor
+        .records(batch)
+        .expect("a readable batch")
+        .flatten()
+    {
         let _ = decode_control_record(&record);
+        assert_eq!(record.headers.iter().count(), record.headers.len());
     }
 }
 

@@ -1,4 +1,4 @@
 //! The libFuzzer entry point for `quorate_fuzz::frames`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::frames(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::run("frames", data));

@@ -1,4 +1,4 @@
 //! The libFuzzer entry point for `quorate_fuzz::marks`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::marks(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::run("marks", data));

@@ -1,4 +1,4 @@
 //! The libFuzzer entry point for `quorate_fuzz::recovery`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::recovery(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::run("recovery", data));

@@ -1,4 +1,4 @@
 //! The libFuzzer entry point for `quorate_fuzz::requests`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::requests(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::run("requests", data));

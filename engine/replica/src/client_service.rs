@@ -225,6 +225,13 @@ impl ClientService {
         ])
     }
 
+    /// Renews the limits on the work of one loop iteration.
+    #[inline]
+    pub(crate) fn end_iteration(&mut self) {
+        self.pending_requests.appends.end_iteration();
+        self.pending_requests.key_reads.end_iteration();
+    }
+
     pub(crate) fn needs_polling(&self) -> bool {
         self.pending_requests.needs_polling()
     }

@@ -4,13 +4,13 @@
 //! stores keyed 128-bit hashes rather than keys or values, so that each entry has a fixed size.
 //!
 //! A tombstone removes the key's entry, so lookups do not depend on when compaction runs. An undo
-//! log covers the most recent changes. It rolls them back after a truncation, or when a batch fails
-//! its conditions.
+//! log covers the most recent changes. It rolls them back after a truncation.
 
 pub(crate) mod batch_keys;
 mod expiring;
 mod key_summary;
 mod log_parts;
+pub(crate) mod preview;
 pub(crate) mod saved;
 
 use batch_keys::{BatchKeys, KeyChange, KeyHash};

@@ -424,6 +424,7 @@ impl Member {
         while let Some(check) = self.service.next_check() {
             self.pending_work.push_back(Work::Check(check));
         }
+        self.service.end_iteration();
         replica.finish_turn(now);
         self.service.sync_access_control(now, replica);
         if let Some(check) = replica.next_key_hash_job() {

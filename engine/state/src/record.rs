@@ -20,7 +20,7 @@ pub struct Record<'a> {
 
 impl<'a> Record<'a> {
     pub(crate) fn from_stored_record(stored: &quorate_format::Record<'a>) -> Self {
-        let header = |&(name, value): &(&'a [u8], Option<&'a [u8]>)| {
+        let header = |(name, value): (&'a [u8], Option<&'a [u8]>)| {
             (
                 String::from_utf8_lossy(name),
                 value.unwrap_or_default().into(),

@@ -343,8 +343,12 @@ mod tests {
         assert_eq!(header.last_offset(), Offset(41));
         let read: Vec<_> = records(&batch).unwrap().map(Result::unwrap).collect();
         assert_eq!(
-            read[0].headers,
+            Vec::from_iter(&read[0].headers),
             [(&b"a"[..], Some(&b"1"[..])), (b"b", None)]
+        );
+        assert_eq!(
+            Vec::from_iter(read[0].headers.copy_to_owned()),
+            [("a".into(), Some("1".into())), ("b".into(), None)]
         );
         assert_eq!((read[0].key, read[0].value), (Some(&b"k"[..]), None));
         assert_eq!((read[1].offset, read[1].timestamp), (Offset(41), 450));

@@ -11,7 +11,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
 use crate::record::{Records, records};
-use crate::record_check::{CheckedRecords, RecordsError, check_records};
+use crate::record_check::{CheckedRecords, PRODUCED_ITEMS_MAX, RecordsError, check_records};
 use flate2::bufread::GzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use std::fmt;
@@ -64,12 +64,12 @@ impl Decompressor {
         Self::default()
     }
 
-    /// Validates the records of a batch whose header and CRC are already checked. Returns their
-    /// decompressed size in bytes.
+    /// Validates the records of a produced batch whose header and CRC are already checked. Returns
+    /// their decompressed size in bytes.
     ///
     /// # Errors
-    /// Returns `Record` for a malformed record, `Compression` for an invalid stream, and
-    /// `Decompressed` if the size exceeds `bytes_max`.
+    /// Returns `Record` for a malformed record or too many records and headers, `Compression` for
+    /// an invalid stream, and `Decompressed` if the size exceeds `bytes_max`.
     pub fn check(&mut self, batch: &[u8], bytes_max: u64) -> Result<u64, BatchError> {
         Ok(self
             .validate_and_summarize(batch, bytes_max)?
@@ -252,7 +252,8 @@ impl Decompressor {
     }
 }
 
-/// Validates the records read from `source`. If `keep` is a buffer, also appends them to it.
+/// Validates the records read from `source`. If `keep` is a buffer, also appends them to it, and
+/// allows any number of them, because a stored batch must remain readable.
 fn validate_and_copy_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
@@ -260,7 +261,7 @@ fn validate_and_copy_records(
     keep: OutputBuffer<'_>,
 ) -> Result<CheckedRecords, RecordsError> {
     let Some(into) = keep else {
-        return check_records(source, header, bytes_max);
+        return check_records(source, header, bytes_max, PRODUCED_ITEMS_MAX);
     };
     let start = into.len();
     // One more, which tells that there is too much.
@@ -269,7 +270,7 @@ fn validate_and_copy_records(
         io::ErrorKind::FileTooLarge => RecordsError::TooLarge,
         _ => RecordsError::Source,
     })?;
-    check_records(&mut &into[start..], header, bytes_max)
+    check_records(&mut &into[start..], header, bytes_max, u64::MAX)
 }
 
 fn check_no_trailing_bytes(rest: &[u8]) -> Result<(), RecordsError> {

@@ -23,6 +23,7 @@ mod epoch_checkpoint;
 mod group_members;
 mod group_offset;
 mod header_names;
+mod headers;
 mod kraft;
 mod log_identity;
 mod machine;
@@ -70,6 +71,7 @@ pub use group_members::{decode_group_members, decode_group_members_batch, encode
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
 pub use group_offset::{decode_group_offset, encode_group_offset};
 pub use header_names::{is_condition_header, is_misspelt_header};
+pub use headers::Headers;
 pub use kraft::for_kraft;
 pub use log_identity::LogFormat;
 pub use log_identity::{

@@ -7,7 +7,7 @@ use crate::batch::{
 };
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
-use crate::record_check::{RecordsError, check_records};
+use crate::record_check::{CheckedRecords, PRODUCED_ITEMS_MAX, RecordsError, check_records};
 use quorate_types::{Epoch, Offset};
 
 /// The leader epoch of a produced batch whose base offset is a floor. Kafka's clients send -1 or 0.
@@ -33,13 +33,15 @@ pub struct BatchInfo {
     pub producer_epoch: i16,
     /// The first sequence number, or -1 if the producer is not idempotent.
     pub base_sequence: i32,
+    /// Whether no record has a value. For a compressed batch, only [`CheckedRecords`] can tell.
+    pub has_only_tombstones: bool,
 }
 
 /// Validates a batch from a producer.
 ///
 /// `bytes` must be exactly one magic 2 batch of at most [`BATCH_BYTES_MAX`], with base offset 0, a
 /// valid CRC, a consistent record count and no attributes except the codec. Uncompressed records
-/// must be well formed.
+/// must be well formed, and at most 1,048,576 together with their headers.
 ///
 /// # Errors
 /// Returns the first violation. Its `error_code` goes into the response.
@@ -62,8 +64,9 @@ pub fn validate_and_detect_conditions(bytes: &[u8]) -> Result<(BatchInfo, bool),
         return Err(BatchError::TrailingBytes(bytes.len() - header.size));
     }
     check_header_fields(&header)?;
-    let has_conditions = header.codec() == Codec::None
-        && check_uncompressed_records(&header, &bytes[BATCH_HEADER_BYTES..])?;
+    let checked = (header.codec() == Codec::None)
+        .then(|| check_uncompressed_records(&header, bytes, PRODUCED_ITEMS_MAX))
+        .transpose()?;
     let info = BatchInfo {
         count: header.count,
         size: header.size,
@@ -73,7 +76,9 @@ pub fn validate_and_detect_conditions(bytes: &[u8]) -> Result<(BatchInfo, bool),
         producer_id: header.producer_id,
         producer_epoch: header.producer_epoch,
         base_sequence: header.base_sequence,
+        has_only_tombstones: checked.is_some_and(|checked| checked.has_only_tombstones),
     };
+    let has_conditions = checked.is_some_and(|checked| checked.has_condition_headers);
     Ok((info, has_conditions))
 }
 
@@ -139,7 +144,7 @@ pub fn validate_proposed_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> 
             value: header.producer_epoch.into(),
         });
     }
-    check_uncompressed_records(&header, &bytes[BATCH_HEADER_BYTES..header.size])?;
+    check_uncompressed_records(&header, bytes, u64::MAX)?;
     Ok(header)
 }
 
@@ -165,9 +170,14 @@ pub fn with_max_timestamp(
 }
 
 #[inline(always)]
-fn check_uncompressed_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
-    match check_records(&mut &*records, header, records.len() as u64) {
-        Ok(checked) => Ok(checked.has_condition_headers),
+fn check_uncompressed_records(
+    header: &BatchHeader,
+    batch: &[u8],
+    items_max: u64,
+) -> Result<CheckedRecords, BatchError> {
+    let mut records = &batch[BATCH_HEADER_BYTES..header.size];
+    match check_records(&mut records, header, u64::MAX, items_max) {
+        Ok(checked) => Ok(checked),
         Err(RecordsError::Record { index, fault }) => Err(BatchError::Record { index, fault }),
         Err(fault) => unreachable!("reading memory: {fault:?}"),
     }

@@ -12,6 +12,7 @@
 //! | per header: key length, key, value length, value | zigzag varints; the key is always there |
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
+use crate::headers::Headers;
 use crate::varint::{read_zigzag_i32, read_zigzag_i64};
 use quorate_types::Offset;
 
@@ -27,7 +28,7 @@ pub struct Record<'a> {
     /// The record's value, if it has one.
     pub value: Option<&'a [u8]>,
     /// The record's headers, in order.
-    pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    pub headers: Headers<&'a [u8]>,
 }
 
 /// Iterates over the records of an uncompressed batch, without checking its CRC.
@@ -138,7 +139,7 @@ impl<'a> Records<'a> {
                 .ok_or("its timestamp is out of range")?,
             key: read_nullable_bytes(bytes, "its key is truncated")?,
             value: read_nullable_bytes(bytes, "its value is truncated")?,
-            headers: decode_headers(bytes)?,
+            headers: Headers::take_from(bytes)?,
         })
     }
 }
@@ -155,28 +156,6 @@ pub(crate) fn read_nullable_bytes<'a>(
     let (taken, rest) = bytes.split_at_checked(length).ok_or(fault)?;
     *bytes = rest;
     Ok(Some(taken))
-}
-
-#[allow(clippy::type_complexity)] // the shape of Record::headers
-fn decode_headers<'a>(
-    bytes: &mut &'a [u8],
-) -> Result<Vec<(&'a [u8], Option<&'a [u8]>)>, &'static str> {
-    let count = read_zigzag_i32(bytes).ok_or("its header count is missing")?;
-    let count = usize::try_from(count).map_err(|_| "its header count is negative")?;
-    // A header takes two bytes or more: no count makes us reserve more than the record is long.
-    if count > bytes.len() / 2 {
-        return Err("its header count is larger than the record");
-    }
-    let mut headers = Vec::with_capacity(count);
-    for _ in 0..count {
-        let key = read_nullable_bytes(bytes, "a header key is truncated")?
-            .ok_or("a header has no key")?;
-        headers.push((
-            key,
-            read_nullable_bytes(bytes, "a header value is truncated")?,
-        ));
-    }
-    Ok(headers)
 }
 
 #[cfg(test)]

@@ -9,6 +9,13 @@ use crate::ttl::TTL_HEADER;
 use crate::varint::read_zigzag_i64;
 use std::io::{BufRead, ErrorKind};
 
+/// The most records and headers, counted together, in a produced batch. Each costs a reader about
+/// 100 bytes of memory, however well it compresses. A stored batch may have more.
+pub(crate) const PRODUCED_ITEMS_MAX: u64 = 1 << 20;
+
+const TOO_MANY_ITEMS_MESSAGE: &str = "the batch has more than 1,048,576 records and headers. Send \
+    smaller batches, or fewer headers";
+
 /// A summary of a batch's validated records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckedRecords {
@@ -16,6 +23,15 @@ pub struct CheckedRecords {
     pub uncompressed_bytes: u64,
     /// Whether any record has a `quorate.if.` header or a likely misspelling of one.
     pub has_condition_headers: bool,
+    /// Whether no record has a value.
+    pub has_only_tombstones: bool,
+}
+
+/// What the check has found in the records so far.
+struct Tally {
+    /// The number of further records and headers that the batch may have.
+    items_left: u64,
+    has_values: bool,
 }
 
 /// An error from validating the records of a batch.
@@ -41,7 +57,8 @@ enum FieldError {
     Source,
 }
 
-/// Validates all records in `source`, reading at most `bytes_max` bytes.
+/// Validates all records in `source`, reading at most `bytes_max` bytes, and at most `items_max`
+/// records and headers.
 ///
 /// # Errors
 /// Returns the first problem found.
@@ -50,15 +67,20 @@ pub(crate) fn check_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
     bytes_max: u64,
+    items_max: u64,
 ) -> Result<CheckedRecords, RecordsError> {
     let mut stream = StreamSource {
         source,
         position: 0,
         bytes_max,
     };
+    let mut tally = Tally {
+        items_left: items_max,
+        has_values: false,
+    };
     let mut has_condition_headers = false;
     for index in 0..header.count {
-        has_condition_headers |= check_next_record(&mut stream, header, index)
+        has_condition_headers |= check_next_record(&mut stream, header, index, &mut tally)
             .map_err(|fault| fault.into_records_error(index))?;
     }
     let rest = stream.peek();
@@ -72,6 +94,7 @@ pub(crate) fn check_records(
     Ok(CheckedRecords {
         uncompressed_bytes: stream.position,
         has_condition_headers,
+        has_only_tombstones: !tally.has_values,
     })
 }
 
@@ -90,6 +113,7 @@ fn check_next_record<B: BufRead>(
     stream: &mut StreamSource<'_, B>,
     header: &BatchHeader,
     index: i32,
+    tally: &mut Tally,
 ) -> Result<bool, FieldError> {
     let there = stream.peek()?;
     let mut rest = there;
@@ -97,12 +121,12 @@ fn check_next_record<B: BufRead>(
         && let Some(mut record) = usize::try_from(length).ok().and_then(|end| rest.get(..end))
     {
         let count = there.len() - rest.len() + record.len();
-        let has_conditions = check_record(&mut record, length, header, index)?;
+        let has_conditions = check_record(&mut record, length, header, index, tally)?;
         stream.advance(count);
         return Ok(has_conditions);
     }
     let length = read_length(stream, "its length is missing", "its length is negative")?;
-    check_record(stream, length, header, index)
+    check_record(stream, length, header, index, tally)
 }
 
 /// Validates a record's body. Returns whether it has a conditional-append header (`quorate.if.*`)
@@ -113,6 +137,7 @@ fn check_record(
     length: u64,
     header: &BatchHeader,
     index: i32,
+    tally: &mut Tally,
 ) -> Result<bool, FieldError> {
     let end = source.position() + length;
     skip_within_record(source, 1, end, "its attributes are missing")?;
@@ -124,12 +149,14 @@ fn check_record(
         return Err(FieldError::Malformed("its offset is not the next one"));
     }
     skip_nullable_field(source, end, "its key is truncated")?;
-    skip_nullable_field(source, end, "its value is truncated")?;
+    tally.has_values |= skip_nullable_field(source, end, "its value is truncated")?;
     let headers = read_length(
         source,
         "its header count is missing",
         "its header count is negative",
     )?;
+    tally.items_left = (tally.items_left.checked_sub(1 + headers))
+        .ok_or(FieldError::Malformed(TOO_MANY_ITEMS_MESSAGE))?;
     let mut has_conditions = false;
     for _ in 0..headers {
         let mut length = read_length(source, "a header key is truncated", "a header has no key")?;
@@ -153,18 +180,18 @@ fn check_record(
     }
 }
 
-/// Skips a nullable, length-prefixed field.
+/// Skips a nullable, length-prefixed field. Returns `false` if it is null.
 #[inline(always)]
 fn skip_nullable_field(
     source: &mut impl RecordByteSource,
     end: u64,
     fault: &'static str,
-) -> Result<(), FieldError> {
+) -> Result<bool, FieldError> {
     match source.read_signed_varint(fault)? {
-        -1 => Ok(()),
+        -1 => Ok(false),
         length => {
             let length = validate_length(length).ok_or(FieldError::Malformed(fault))?;
-            skip_within_record(source, length, end, fault)
+            skip_within_record(source, length, end, fault).map(|()| true)
         }
     }
 }
@@ -336,10 +363,10 @@ mod tests {
         let header = BatchHeader::parse(batch).unwrap();
         let bytes = &batch[BATCH_HEADER_BYTES..];
         let limit = bytes.len() as u64;
-        let in_memory = check_records(&mut &*bytes, &header, limit);
+        let in_memory = check_records(&mut &*bytes, &header, limit, u64::MAX);
         for piece in [1, 3, 11] {
             let mut pieces = BufReader::with_capacity(piece, bytes);
-            let by_pieces = check_records(&mut pieces, &header, limit);
+            let by_pieces = check_records(&mut pieces, &header, limit, u64::MAX);
             assert_eq!(by_pieces.is_ok(), in_memory.is_ok(), "{in_memory:?}");
         }
         let read = records(batch).unwrap().all(|record| record.is_ok());
@@ -364,18 +391,30 @@ mod tests {
     }
 
     #[test]
+    fn records_and_headers_share_one_limit() {
+        let good = three_records();
+        let header = BatchHeader::parse(&good).unwrap();
+        let check = |max| check_records(&mut &good[BATCH_HEADER_BYTES..], &header, u64::MAX, max);
+        assert!(!check(5).unwrap().has_only_tombstones);
+        let fault = TOO_MANY_ITEMS_MESSAGE;
+        assert_eq!(check(4), Err(RecordsError::Record { index: 2, fault }));
+        assert_eq!(check(1), Err(RecordsError::Record { index: 1, fault }));
+    }
+
+    #[test]
     fn validation_reads_nothing_beyond_the_size_limit() {
         let good = three_records();
         let header = BatchHeader::parse(&good).unwrap();
         let bytes = &good[BATCH_HEADER_BYTES..];
         let limit = bytes.len() as u64;
         assert_eq!(
-            check_records(&mut &*bytes, &header, limit).map(|checked| checked.uncompressed_bytes),
+            check_records(&mut &*bytes, &header, limit, u64::MAX)
+                .map(|checked| checked.uncompressed_bytes),
             Ok(limit)
         );
         for limit in 0..limit {
             let mut pieces = BufReader::with_capacity(5, bytes);
-            let found = check_records(&mut pieces, &header, limit);
+            let found = check_records(&mut pieces, &header, limit, u64::MAX);
             assert_eq!(found, Err(RecordsError::TooLarge), "{limit}");
         }
     }

@@ -6,9 +6,10 @@ use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::log::scan::{BatchScanner, ScanError};
 use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_segment_name};
+use bytes::Bytes;
 use quorate_format::{
     AgesRecord, BatchError, BatchHeader, Codec, ConditionSettings, ControlRecord, Decompressor,
-    LoggedVoters, MetadataRecord, NO_OP_RECORD_TYPE, Record, RefusedBatchRecord,
+    Headers, LoggedVoters, MetadataRecord, NO_OP_RECORD_TYPE, Record, RefusedBatchRecord,
     decode_control_record, decode_group_members_batch, decode_metadata_record, decode_voters,
     group_offset_in, records,
 };
@@ -84,8 +85,23 @@ pub struct RecordDump {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<MetadataRecord>,
     /// The record's headers, in order.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub headers: Vec<(String, Option<String>)>,
+    #[serde(
+        skip_serializing_if = "Headers::is_empty",
+        serialize_with = "serialize_headers"
+    )]
+    pub headers: Headers<Bytes>,
+}
+
+fn serialize_headers<S: Serializer>(
+    headers: &Headers<Bytes>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let text = |bytes: Bytes| format_as_text_or_hex(&bytes);
+    serializer.collect_seq(
+        headers
+            .iter()
+            .map(|(name, value)| (text(name), value.map(text))),
+    )
 }
 
 fn serialize_codec_name<S: Serializer>(codec: &Codec, serializer: S) -> Result<S::Ok, S::Error> {
@@ -387,9 +403,7 @@ fn record_dumps(
             key: record.key.map(format_as_text_or_hex),
             value: (record.value.filter(|_| metadata.is_none())).map(format_as_text_or_hex),
             metadata,
-            headers: (record.headers.iter())
-                .map(|(key, value)| (format_as_text_or_hex(key), value.map(format_as_text_or_hex)))
-                .collect(),
+            headers: record.headers.copy_to_owned(),
         })
     };
     decompressor.records(batch)?.map(describe).collect()

@@ -86,7 +86,7 @@ proptest! {
             let headers: Vec<_> = entry.3.iter()
                 .map(|(key, value)| (key.as_bytes(), value.as_deref()))
                 .collect();
-            prop_assert_eq!(record.headers, headers);
+            prop_assert_eq!(Vec::from_iter(record.headers), headers);
         }
     }
 

@@ -2,34 +2,56 @@
 
 use super::error::{Error, Result};
 use super::interval::KeyRange;
-use super::messages::{Empty, Op, RequestOp, TxnRequest, order, sort};
-use super::schema::messages;
-use prost::Message;
+use super::messages::{Op, RequestOp, TxnRequest, order, sort};
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use std::collections::BTreeSet;
 
 const TXN_DEPTH_MAX: usize = 32;
 /// The maximum total number of compares and operations in a Txn, including nested Txns.
 pub const TXN_ITEMS_MAX: usize = 32 * 1024;
 
-messages! {
-    /// The nesting structure of a Txn, without keys or values. It is decoded first to count the
-    /// operations cheaply, because two bytes of a full request can decode to a hundred.
-    Shape { 1 compare: many(Empty), 2 success: many(OpShape), 3 failure: many(OpShape) }
-    OpShape { 4 txn: boxed(Shape) }
-}
+/// The nesting of Txns at which counting stops. Decoding refuses a message before that depth.
+const COUNTED_TXN_DEPTH_MAX: usize = 64;
 
 /// Rejects a protobuf-encoded Txn that has too many compares and operations, before decoding
-/// allocates memory for them.
+/// allocates memory for them. Two bytes of a request can decode to a hundred.
 pub fn check_txn_size(txn: &[u8]) -> Result<()> {
-    fn parts(shape: &Shape) -> usize {
-        let ops = shape.success.iter().chain(&shape.failure);
-        shape.compare.len()
-            + ops
-                .map(|op| 1 + op.txn.as_deref().map_or(0, parts))
-                .sum::<usize>()
-    }
     Error::TOO_MANY_OPS
-        .unless(txn.len() <= 2 * TXN_ITEMS_MAX || parts(&Shape::decode(txn)?) <= TXN_ITEMS_MAX)
+        .unless(txn.len() <= 2 * TXN_ITEMS_MAX || count_txn_items(txn, 0) <= TXN_ITEMS_MAX)
+}
+
+fn count_txn_items(txn: &[u8], depth: usize) -> usize {
+    const COMPARE_TAG: u32 = 1;
+    const SUCCESS_TAG: u32 = 2;
+    const FAILURE_TAG: u32 = 3;
+    const NESTED_TXN_TAG: u32 = 4;
+    let count = |(tag, item)| match tag {
+        COMPARE_TAG => 1,
+        SUCCESS_TAG | FAILURE_TAG if depth < COUNTED_TXN_DEPTH_MAX => {
+            let nested = nested_messages(item).filter(|(tag, _)| *tag == NESTED_TXN_TAG);
+            1 + nested
+                .map(|(_, txn)| count_txn_items(txn, depth + 1))
+                .sum::<usize>()
+        }
+        _ => 0,
+    };
+    nested_messages(txn).map(count).sum()
+}
+
+/// Returns the tags and contents of the length-delimited fields of a protobuf message. It ends at
+/// the first malformed field, as decoding does.
+fn nested_messages(mut rest: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        while !rest.is_empty() {
+            let (tag, wire_type) = decode_key(&mut rest).ok()?;
+            if wire_type == WireType::LengthDelimited {
+                let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
+                return Some((tag, rest.split_off(..length)?));
+            }
+            skip_field(wire_type, tag, &mut rest, DecodeContext::default()).ok()?;
+        }
+        None
+    })
 }
 
 pub fn validate_op(op: Op<'_>, ops_max: usize) -> Result<()> {

@@ -21,6 +21,10 @@ use tokio::time::{Sleep, sleep, timeout};
 /// How long [`RequestBody::discard`] waits for the end of a request.
 const BODY_DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The size of the messages after which a stream lets other tasks run. With gzip, a few kilobytes
+/// of buffered input can be the work of seconds.
+const BYTES_BETWEEN_YIELDS: usize = 1 << 20;
+
 /// The body of an HTTP/1 or HTTP/2 request.
 pub enum RequestBody {
     Http1(Incoming),
@@ -62,6 +66,8 @@ struct RequestReader {
     /// The size of the most recently returned message, which stays charged to the budget until the
     /// next one is requested.
     last_message_bytes: usize,
+    /// The size of the messages that were returned since the stream last yielded.
+    bytes_since_yield: usize,
     /// The deadline for receiving the rest of the current message.
     deadline: Option<Pin<Box<Sleep>>>,
 }
@@ -103,6 +109,7 @@ impl RequestReader {
     fn pop_message(&mut self) -> Result<Option<Bytes>> {
         let message = self.framer.pop()?;
         self.last_message_bytes = message.as_ref().map_or(0, Bytes::len);
+        self.bytes_since_yield += self.last_message_bytes;
         self.deadline.take_if(|_| message.is_some());
         self.update_reservation().map(|()| message)
     }
@@ -119,6 +126,11 @@ impl RequestReader {
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>, is_due: bool) -> Poll<Result<Option<Bytes>>> {
+        if self.bytes_since_yield >= BYTES_BETWEEN_YIELDS {
+            self.bytes_since_yield = 0;
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         // Buffer everything first, so that later messages are available for batching.
         if let Poll::Ready(error) = self.poll_read_ahead(cx) {
             return Poll::Ready(Err(error));
@@ -165,6 +177,7 @@ impl RequestSource {
             resource_pool,
             reservation: Reservation::default(),
             last_message_bytes: 0,
+            bytes_since_yield: 0,
             deadline: None,
         }))
     }
@@ -186,9 +199,13 @@ impl RequestSource {
         poll_fn(|cx| self.0.lock().poll_next(cx, false)).await
     }
 
-    /// Returns the next request message if it is already buffered.
+    /// Returns the next request message if it is already buffered, unless the stream has to yield.
     pub fn next_buffered(&self) -> Result<Option<Bytes>> {
-        self.0.lock().pop_message()
+        let mut reader = self.0.lock();
+        if reader.bytes_since_yield >= BYTES_BETWEEN_YIELDS {
+            return Ok(None);
+        }
+        reader.pop_message()
     }
 
     /// Buffers incoming data while the handler is busy, and returns only on error.

@@ -2,6 +2,7 @@
 
 use crate::common::members::Members;
 use crate::common::{assert_has, block_on};
+use quorate_etcd::api::checks::{TXN_ITEMS_MAX, check_txn_size};
 use quorate_etcd::api::error::Error;
 use quorate_etcd::api::messages::*;
 use std::io::{BufRead, BufReader, Write};
@@ -124,11 +125,7 @@ fn size_limit_also_applies_to_gzip_requests() {
             value: vec![0; bytes].into(),
             ..PutRequest::default()
         };
-        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        gzip.write_all(&prost::Message::encode_to_vec(&put))
-            .unwrap();
-        let gzip = gzip.finish().unwrap();
-        let frame = [&[1][..], &(gzip.len() as u32).to_be_bytes(), &gzip].concat();
+        let frame = gzip_frame(&prost::Message::encode_to_vec(&put));
         let mut call = block_on(session.client.open("KV/Put")).unwrap();
         call.requests.send_data(frame.into(), true).unwrap();
         assert_eq!(
@@ -177,4 +174,51 @@ fn manual_lists_every_limit_and_only_existing_metrics() {
     let labels = metrics.split("{limit=\"").skip(1);
     let labels = labels.map(|rest| format!("`{}`", rest.split('"').next().unwrap()));
     assert!(labels.inspect(|label| assert_has(manual, label)).count() > 10);
+}
+
+#[test]
+fn size_of_a_txn_includes_both_branches_and_nested_txns() {
+    let put = PutRequest {
+        key: "key".into(),
+        ..PutRequest::default()
+    };
+    let check = |compare_count| {
+        let nested = TxnRequest {
+            compare: vec![Compare::default(); compare_count],
+            ..TxnRequest::default()
+        };
+        let txn = TxnRequest {
+            compare: vec![Compare::default()],
+            success: vec![Op::Put(&put).into()],
+            failure: vec![Op::Txn(&nested).into()],
+        };
+        // An unknown field with a number does not end the count.
+        check_txn_size(&[&[0x78, 1], &prost::Message::encode_to_vec(&txn)[..]].concat())
+    };
+    assert_eq!(check(TXN_ITEMS_MAX - 3), Ok(()));
+    assert_eq!(check(TXN_ITEMS_MAX - 2), Err(Error::TOO_MANY_OPS));
+}
+
+#[test]
+fn stream_of_highly_compressed_messages_gets_every_response() {
+    let members = Members::new(1, "").started();
+    let session = members.session(0);
+    // A keep-alive has no field with the tag of this value, and ignores it.
+    let message = prost::Message::encode_to_vec(&KeyValue {
+        value: vec![0; 600_000].into(),
+        ..KeyValue::default()
+    });
+    let mut call = block_on(session.client.open("Lease/LeaseKeepAlive")).unwrap();
+    let frames = gzip_frame(&message).repeat(5);
+    call.requests.send_data(frames.into(), false).unwrap();
+    for _ in 0..5 {
+        assert!(block_on(call.next::<LeaseResponse>()).unwrap().is_some());
+    }
+}
+
+fn gzip_frame(message: &[u8]) -> Vec<u8> {
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    gzip.write_all(message).unwrap();
+    let gzip = gzip.finish().unwrap();
+    [&[1][..], &(gzip.len() as u32).to_be_bytes(), &gzip].concat()
 }

@@ -1,6 +1,6 @@
 //! Replays the committed corpus, and the inputs in `fuzz/regressions` that have exposed bugs.
 
-use quorate_fuzz::{TARGETS, Target, corpus};
+use quorate_fuzz::{corpus, run, target_names};
 use std::fs;
 use std::path::PathBuf;
 
@@ -15,18 +15,18 @@ impl Drop for ReplayGuard<'_> {
     }
 }
 
-fn replay(name: &str, target: Target, input: &[u8]) {
+fn replay(name: &str, input: &[u8]) {
     let _told = ReplayGuard(name, input);
-    target(input);
+    run(name, input);
 }
 
 #[test]
 fn every_corpus_input_runs_without_a_panic() {
-    for (name, target) in TARGETS {
+    for name in target_names() {
         let inputs = corpus::read(name).expect("a corpus");
         assert!(inputs.len() > 4, "the corpus of {name} is as good as empty");
         for input in &inputs {
-            replay(name, *target, input);
+            replay(name, input);
         }
     }
 }
@@ -41,9 +41,9 @@ fn every_regression_input_runs_without_a_panic() {
             continue;
         }
         let name = path.file_name().expect("a file").to_string_lossy();
-        let target = TARGETS.iter().find(|(target, _)| name.starts_with(*target));
-        let (_, target) = target.expect("a regression of a target");
-        replay(&name, *target, &fs::read(&path).expect("an input"));
+        let target = target_names().find(|target| name.starts_with(target));
+        let target = target.expect("a regression of a target");
+        replay(target, &fs::read(&path).expect("an input"));
     }
 }
 
@@ -59,7 +59,7 @@ fn fuzz_targets_and_binaries_correspond_one_to_one() {
         .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
         .collect();
     found.sort_unstable();
-    let mut names: Vec<&str> = TARGETS.iter().map(|(name, _)| *name).collect();
+    let mut names: Vec<&str> = target_names().collect();
     names.sort_unstable();
     assert_eq!(found, names);
     for name in names {
@@ -69,7 +69,7 @@ fn fuzz_targets_and_binaries_correspond_one_to_one() {
         );
         let source = fs::read_to_string(fuzz.join(format!("fuzz_targets/{name}.rs"))).unwrap();
         assert!(
-            source.contains(&format!("quorate_fuzz::{name}")),
+            source.contains(&format!("quorate_fuzz::run(\"{name}\", data)")),
             "{source}"
         );
     }

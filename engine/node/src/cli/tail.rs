@@ -231,12 +231,17 @@ impl Serialize for JsonRecord<'_> {
             Some(metadata) => map.serialize_entry("metadata", metadata)?,
             None => serialize_bytes(&mut map, "value", record.value)?,
         }
-        let headers = record.headers.iter();
-        let headers: Vec<_> = headers
-            .map(|(key, value)| JsonHeader(key, *value))
-            .collect();
-        map.serialize_entry("headers", &headers)?;
+        map.serialize_entry("headers", &JsonHeaders(record))?;
         map.end()
+    }
+}
+
+struct JsonHeaders<'a>(&'a Record<'a>);
+
+impl Serialize for JsonHeaders<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let headers = self.0.headers.iter();
+        serializer.collect_seq(headers.map(|(key, value)| JsonHeader(key, value)))
     }
 }
 
@@ -254,15 +259,19 @@ impl Serialize for JsonHeader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_client::Epoch;
+    use quorate_format::{BatchBuilder, NewRecord, records};
 
     fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Record<'a> {
-        Record {
-            offset: Offset(5),
+        let mut builder = BatchBuilder::new(Offset(5), Epoch(1));
+        builder.push(NewRecord {
             timestamp: 1000,
             key,
             value,
-            headers: vec![(b"h", Some(b"v")), (b"n", None)],
-        }
+            headers: &[("h", Some(b"v")), ("n", None)],
+        });
+        let mut stored = records(builder.build().leak()).unwrap();
+        stored.next().unwrap().unwrap()
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod dashboards;
 mod dev_output;
 mod documentation;
 mod documented_commands;
+mod expansion;
 mod failing_disk;
 mod file_modes;
 mod flush_method;

@@ -62,7 +62,10 @@ async fn appender_batches_records_and_preserves_their_fields_with_every_codec() 
             assert_eq!(record.offset, offset);
             assert_eq!(record.key.as_deref(), Some(&number.to_be_bytes()[..]));
             assert_eq!(record.value.is_some(), number % 2 == 0);
-            assert_eq!(record.headers, [("name".into(), record.key)]);
+            assert_eq!(
+                Vec::from_iter(record.headers),
+                [("name".into(), record.key)]
+            );
         }
     }
     Ok(())

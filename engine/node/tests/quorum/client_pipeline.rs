@@ -97,7 +97,7 @@ async fn merged_appends_keep_their_fields_and_a_rejected_append_fails_alone() ->
                 (result?, timestamp(number))
             );
             assert_eq!(
-                (record.key, record.headers),
+                (record.key, Vec::from_iter(record.headers)),
                 (bytes.clone(), vec![("name".into(), bytes)])
             );
         } else {

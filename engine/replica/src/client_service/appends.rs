@@ -105,7 +105,7 @@ impl ProducePipeline {
         self.append_or_queue(cx, requester, request, &mut ValidationResults::default());
     }
 
-    /// Appends a validated request, unless it must wait as bulk.
+    /// Appends a validated request, unless it must wait as bulk or for the key index.
     #[inline(always)]
     fn append_or_queue(
         &mut self,
@@ -114,10 +114,10 @@ impl ProducePipeline {
         request: &mut ProduceRequest,
         validation: &mut ValidationResults,
     ) {
-        if self
-            .bulk_appends
-            .admit_as_small(cx.replica.raft(), &requester)
-        {
+        // The size of a compressed request says nothing about the number of its keys.
+        let awaits_index = is_key_index_busy(cx)
+            && (cx.replica.is_indexing_large_batch() || validation.memory_bytes() > 0);
+        if !awaits_index && (self.bulk_appends).admit_as_small(cx.replica.raft(), &requester) {
             self.commit_queue
                 .produce(cx, requester, request, validation);
         } else {
@@ -134,7 +134,7 @@ impl ProducePipeline {
         validation: &mut ValidationResults,
     ) {
         let now = cx.now.instant;
-        if self.bulk_appends.has_room(now, &requester) {
+        if self.bulk_appends.has_room(now, &requester) && !is_key_index_busy(cx) {
             self.append_bulk(cx, requester, request, validation);
         } else {
             self.bulk_appends
@@ -176,7 +176,7 @@ impl ProducePipeline {
         }
         let rejects_all = !cx.broker.accepts_appends(cx.replica);
         let mut bytes = 0;
-        while (rejects_all || bytes < RESUMED_BYTES_PER_ITERATION)
+        while (rejects_all || bytes < RESUMED_BYTES_PER_ITERATION && !is_key_index_busy(cx))
             && let Some(mut append) = self.bulk_appends.next_ready(now, rejects_all)
         {
             bytes += append.requester.origin.frame_bytes;
@@ -201,14 +201,23 @@ impl ProducePipeline {
             cx.broker.options.batch_rules,
             cx.replica.key_validation_rules(),
         );
-        match self.validator.validate_inline(rules, request) {
+        let may_validate = self.bulk_appends.may_validate_more();
+        let inline = may_validate.then(|| self.validator.validate_inline(rules, request));
+        match inline.flatten() {
             Some(mut validation) => self.append_or_queue(cx, requester, request, &mut validation),
             None => self.validator.enqueue_job(rules, requester, take(request)),
         }
     }
 
     pub(super) fn next_validation_job(&mut self) -> Option<BatchCheck> {
-        self.validator.next_job()
+        let may_validate = self.bulk_appends.may_validate_more();
+        may_validate.then(|| self.validator.next_job())?
+    }
+
+    /// Renews the budget for validation on the raft loop. Call this at the end of every iteration.
+    #[inline]
+    pub(super) fn end_iteration(&mut self) {
+        self.validator.renew_inline_budget();
     }
 
     pub(super) fn on_validated(
@@ -272,4 +281,10 @@ impl ProducePipeline {
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         self.commit_queue.on_tick(cx);
     }
+}
+
+/// Returns whether appends have to wait for the key index. A rejection never waits.
+#[inline]
+fn is_key_index_busy(cx: &Context) -> bool {
+    cx.replica.is_key_index_busy() && cx.broker.accepts_appends(cx.replica)
 }

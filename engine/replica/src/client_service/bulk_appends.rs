@@ -6,6 +6,8 @@
 //! their order. The waiting requests stay charged to the connections' request budget. That bounds
 //! their memory, and stops the reading of only those connections that exceed their own share.
 //!
+//! Requests also wait here while the key index is busy (`replica/derived/keys.rs`).
+//!
 //! Waiting never creates a gap in a connection's appends. A request whose timeout passes is
 //! appended regardless of the window, and then times out like any other uncommitted append. Only a
 //! closed connection loses its waiting requests, unless they expected no response (`acks=0`).
@@ -22,6 +24,9 @@ use std::collections::{HashMap, VecDeque};
 
 /// The interval between scans for waiting requests that have timed out.
 const TIMEOUT_SWEEP_INTERVAL_MS: u64 = 100;
+
+/// The memory for the hashed keys of waiting requests, above which no more are validated.
+const VALIDATION_MEMORY_BYTES_MAX: usize = 32 << 20;
 
 /// A validated Produce request that has not been appended.
 pub(super) struct WaitingAppend {
@@ -46,6 +51,8 @@ pub(super) struct BulkAppends {
     overdue: VecDeque<WaitingAppend>,
     /// The number of requests in `waiting` and `overdue`.
     len: usize,
+    /// The memory of their validation results, which no connection's budget covers.
+    validation_memory_bytes: usize,
     /// Whether a waiting request may have become ready since the last call of `next_ready`.
     may_be_ready: bool,
     next_timeout_sweep_at: Instant,
@@ -70,6 +77,7 @@ impl BulkAppends {
             schedule: FairQueue::default(),
             overdue: VecDeque::new(),
             len: 0,
+            validation_memory_bytes: 0,
             may_be_ready: false,
             next_timeout_sweep_at: Instant(0),
         }
@@ -77,6 +85,11 @@ impl BulkAppends {
 
     pub(super) fn len(&self) -> usize {
         self.len
+    }
+
+    /// Returns whether there is memory for the validation result of a further request.
+    pub(super) fn may_validate_more(&self) -> bool {
+        self.validation_memory_bytes < VALIDATION_MEMORY_BYTES_MAX
     }
 
     pub(super) fn may_be_ready(&self) -> bool {
@@ -153,6 +166,7 @@ impl BulkAppends {
             (self.schedule).push(requester.origin.frame_bytes, requester.connection());
             self.may_be_ready = true;
         }
+        self.validation_memory_bytes += validation.memory_bytes();
         queue.push_back(WaitingAppend {
             requester,
             deadline: now.plus_ms(non_negative_ms(request.timeout_ms)),
@@ -204,6 +218,7 @@ impl BulkAppends {
             None => self.next_scheduled(now, ignores_window)?,
         };
         self.len -= 1;
+        self.validation_memory_bytes -= append.validation.memory_bytes();
         self.may_be_ready = self.len > 0;
         let left_ms = append.deadline.ms_since(now);
         append.request.timeout_ms = i32::try_from(left_ms).unwrap_or(i32::MAX);
@@ -245,7 +260,9 @@ impl BulkAppends {
         self.mark_overdue(|append| append.request.acks == 0 && is_gone(append.requester));
         self.waiting.retain(|_, queue| !is_gone(queue[0].requester));
         (self.schedule).retain(|connection| self.waiting.contains_key(connection));
-        self.len = self.overdue.len() + self.waiting.values().map(VecDeque::len).sum::<usize>();
+        let all = self.waiting.values().flatten().chain(&self.overdue);
+        self.len = all.clone().count();
+        self.validation_memory_bytes = all.map(|append| append.validation.memory_bytes()).sum();
         self.may_be_ready = self.len > 0;
     }
 }

@@ -4,10 +4,10 @@
 //! Every record must be validated, because one malformed record in a batch with a valid checksum
 //! would stop all consumers permanently.
 //!
-//! Requests that take about a millisecond or less are validated inline. Larger ones go to a worker
-//! thread, so that they cannot delay votes and fetches on the raft loop. To preserve ordering,
-//! later Produce requests from the same connection are queued until the result arrives. The limit
-//! on in-flight request bytes bounds these queues.
+//! Requests that take about a millisecond or less are validated inline, up to a budget for each
+//! iteration. All others go to a worker thread, so that they cannot delay votes and fetches on the
+//! raft loop. To preserve ordering, later Produce requests from the same connection are queued
+//! until the result arrives. The limit on in-flight request bytes bounds these queues.
 
 use super::context::{ConnectionKey, Requester};
 use crate::work::batch_check::{
@@ -20,6 +20,12 @@ use std::collections::{HashMap, VecDeque};
 /// Maximum decompressed bytes per request that are validated on the raft loop. The worst case (gzip
 /// with 7-byte records) takes about 2 ms.
 const INLINE_DECOMPRESSED_BYTES_MAX: u64 = 128 * 1024;
+
+/// Maximum decompressed bytes that are validated in one iteration of the raft loop.
+const ITERATION_DECOMPRESSED_BYTES_MAX: u64 = 1024 * 1024;
+
+/// The least that a batch counts against those limits, because starting a decompression takes time.
+const BATCH_COST_BYTES_MIN: u64 = 4 * 1024;
 
 /// Compressed size above which a request goes straight to the worker thread.
 const INLINE_COMPRESSED_BYTES_MAX: usize = 64 * 1024;
@@ -41,6 +47,8 @@ pub(super) struct ConnectionQueue {
 #[derive(Default)]
 pub(super) struct BatchValidator {
     decompressor: Decompressor,
+    /// The bytes that this iteration has validated inline.
+    inline_bytes: u64,
     connection_queues: HashMap<ConnectionKey, ConnectionQueue>,
     ready_jobs: VecDeque<BatchCheck>,
     /// Jobs dispatched per connection since the fairness counters were last reset.
@@ -56,7 +64,12 @@ impl BatchValidator {
         !self.ready_jobs.is_empty()
     }
 
-    /// Validates a request inline, or returns `None` if it is too large for that.
+    #[inline]
+    pub(super) fn renew_inline_budget(&mut self) {
+        self.inline_bytes = 0;
+    }
+
+    /// Validates a request inline, or returns `None` if it would take too long.
     pub(super) fn validate_inline(
         &mut self,
         (rules, keys): (BatchRules, KeyValidationRules),
@@ -72,9 +85,19 @@ impl BatchValidator {
         let mut left = INLINE_DECOMPRESSED_BYTES_MAX.min(rules.bytes_max);
         let mut validation = ValidationResults::new_for_validation();
         for batch in rules.batches_to_validate(request) {
-            match validation.validate_batch((rules, keys), batch, left, &mut self.decompressor) {
-                Err(BatchError::Decompressed(_)) => return None,
-                checked => left = left.saturating_sub(checked.unwrap_or(0)),
+            if left == 0 || self.inline_bytes >= ITERATION_DECOMPRESSED_BYTES_MAX {
+                return None;
+            }
+            let checked =
+                validation.validate_batch((rules, keys), batch, left, &mut self.decompressor);
+            // A malformed batch may have used all that it was allowed.
+            let cost = checked
+                .as_ref()
+                .map_or(left, |bytes| BATCH_COST_BYTES_MIN.max(*bytes));
+            self.inline_bytes += cost;
+            left = left.saturating_sub(cost);
+            if matches!(checked, Err(BatchError::Decompressed(_))) {
+                return None;
             }
         }
         Some(validation)

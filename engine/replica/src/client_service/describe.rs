@@ -283,10 +283,15 @@ impl Broker {
                 vec![self.topic_metadata(now, replica, &leader)]
             }
             Some(topics) => {
+                // Describe the log only once, so that a small request cannot cause a huge response.
+                let mut is_described = false;
                 let asked = topics.iter();
                 asked
                     .map(|topic| {
                         self.requested_topic_metadata(now, replica, version, &leader, topic)
+                    })
+                    .filter(|topic| {
+                        topic.partitions.is_empty() || !std::mem::replace(&mut is_described, true)
                     })
                     .collect()
             }

@@ -29,6 +29,10 @@ const QUEUED_READS_MAX: usize = 16_384;
 /// The largest value that is still sent while response memory is low.
 const LOW_MEMORY_VALUE_BYTES_MAX: usize = 4 << 10;
 
+/// The number of records that one loop iteration searches for values. Without it, many reads of
+/// keys in a large batch would stall the loop.
+const SEARCHED_RECORDS_PER_ITERATION: i64 = 1 << 19;
+
 #[derive(Clone, Copy)]
 struct KeyRead {
     requester: Requester,
@@ -41,10 +45,12 @@ struct KeyRead {
 
 #[derive(Default)]
 pub(super) struct KeyReads {
-    /// Reads that are waiting for the key index, a commit or a free disk read slot.
+    /// Reads that are waiting for the key index, a commit, a free disk read slot or their turn.
     queued_reads: VecDeque<KeyRead>,
     disk_reads_in_flight: HashMap<ReadId, KeyRead>,
     retry_at: Instant,
+    /// The number of records that this iteration has searched.
+    searched_records: i64,
 }
 
 impl PendingRequests for KeyReads {
@@ -72,6 +78,11 @@ impl PendingRequests for KeyReads {
 }
 
 impl KeyReads {
+    #[inline]
+    pub(super) fn end_iteration(&mut self) {
+        self.searched_records = 0;
+    }
+
     pub(super) fn handle_get_key(
         &mut self,
         cx: &mut Context,
@@ -141,7 +152,7 @@ impl KeyReads {
             });
         }
         let response = match batch {
-            Ok(batch) => response_with_value(cx.replica, room, state, &batch),
+            Ok(batch) => self.response_with_value(cx.replica, room, state, &batch),
             Err(ErrorCode::CORRUPT_MESSAGE) => {
                 error_response(ErrorCode::CORRUPT_MESSAGE, UNREADABLE_RECORD_MESSAGE)
             }
@@ -178,6 +189,7 @@ impl KeyReads {
                     ..
                 },
             ) => Some(response_without_value(cx.replica, state)),
+            Some(_) if self.searched_records >= SEARCHED_RECORDS_PER_ITERATION => None,
             Some(
                 state @ KeyState {
                     latest_record_offset: Some(offset),
@@ -185,7 +197,7 @@ impl KeyReads {
                 },
             ) => match cx.replica.read_batch_at_offset(offset) {
                 CommittedRead::Records(batches) => {
-                    Some(response_with_value(cx.replica, room, state, &batches[0]))
+                    Some(self.response_with_value(cx.replica, room, state, &batches[0]))
                 }
                 CommittedRead::Pending(id) => {
                     self.disk_reads_in_flight.insert(id, read);
@@ -194,8 +206,8 @@ impl KeyReads {
                 _ => None,
             },
         };
-        let text =
-            "the leader is still building its key index, or is waiting for its disk. Try again";
+        let text = "the leader is still building its key index, is waiting for its disk, or has \
+                    too many reads. Try again";
         let late = || {
             (read.deadline <= cx.now.instant)
                 .then(|| error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text))
@@ -206,6 +218,43 @@ impl KeyReads {
         };
         cx.respond(read.requester, response);
         None
+    }
+
+    /// Builds a GetKey response with the value from `batch`. A compressed batch is sent whole, so
+    /// that the client decompresses it instead of the event loop.
+    fn response_with_value(
+        &mut self,
+        replica: &Replica,
+        room: &mut AnswerRoom,
+        state: KeyState,
+        batch: &Bytes,
+    ) -> GetKeyResponse {
+        let value = BatchHeader::parse(batch).ok().and_then(|header| {
+            if header.codec() != Codec::None {
+                return Some((&batch[..header.size], true));
+            }
+            self.searched_records += state.latest_record_offset?.0 - header.base_offset.0;
+            let records = keyed_records(&header, &batch[BATCH_HEADER_BYTES..header.size]);
+            let record = records
+                .map_while(Result::ok)
+                .find(|one| Some(one.offset) == state.latest_record_offset)?;
+            Some((record.value()?, false))
+        });
+        let Some((value, is_batch)) = value else {
+            return error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE);
+        };
+        if room.last == 0 || room.plenty == 0 && value.len() > LOW_MEMORY_VALUE_BYTES_MAX {
+            let text = "the leader's memory for responses is full. Try again";
+            return error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text);
+        }
+        room.take(value.len());
+        // Copy the value, so that it does not keep a large batch in memory.
+        let value = Some(Bytes::copy_from_slice(value));
+        GetKeyResponse {
+            value,
+            is_batch,
+            ..response_without_value(replica, state)
+        }
     }
 }
 
@@ -238,40 +287,5 @@ fn response_without_value(replica: &Replica, state: KeyState) -> GetKeyResponse 
         snapshot_end: replica.snapshot().map_or(Offset(0), |info| info.id.offset),
         tombstones_from: replica.tombstones_needed_from(),
         ..Default::default()
-    }
-}
-
-/// Builds a GetKey response with the value from `batch`. A compressed batch is sent whole, so that
-/// the client decompresses it instead of the event loop.
-fn response_with_value(
-    replica: &Replica,
-    room: &mut AnswerRoom,
-    state: KeyState,
-    batch: &Bytes,
-) -> GetKeyResponse {
-    let value = BatchHeader::parse(batch).ok().and_then(|header| {
-        if header.codec() != Codec::None {
-            return Some((&batch[..header.size], true));
-        }
-        let records = keyed_records(&header, &batch[BATCH_HEADER_BYTES..header.size]);
-        let record = records
-            .map_while(Result::ok)
-            .find(|one| Some(one.offset) == state.latest_record_offset)?;
-        Some((record.value()?, false))
-    });
-    let Some((value, is_batch)) = value else {
-        return error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE);
-    };
-    if room.last == 0 || room.plenty == 0 && value.len() > LOW_MEMORY_VALUE_BYTES_MAX {
-        let text = "the leader's memory for responses is full. Try again";
-        return error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text);
-    }
-    room.take(value.len());
-    // Copy the value, so that it does not keep a large batch in memory.
-    let value = Some(Bytes::copy_from_slice(value));
-    GetKeyResponse {
-        value,
-        is_batch,
-        ..response_without_value(replica, state)
     }
 }

@@ -96,7 +96,7 @@ impl PendingAppend {
         cx: &mut Context,
         partition: i32,
         identity: Option<BatchIdentity>,
-        rejection: BatchRejection,
+        mut rejection: BatchRejection,
     ) {
         let record_offset = rejection.rejection_record_offset;
         self.await_high_watermark(record_offset.map(|offset| Offset(offset.0 + 1)));
@@ -105,7 +105,11 @@ impl PendingAppend {
             self.confirmation_round = cx.replica.begin_confirmation_round(cx.now);
         }
         self.needs_offset_search = false;
-        self.last_error = Some(rejection.error_code);
+        // A message for each invalid record of many batches would dwarf the request.
+        if self.last_error.replace(rejection.error_code).is_some() {
+            rejection.record_errors.truncate(1);
+            rejection.record_errors.shrink_to_fit();
+        }
         let response = self.add_partition(partition, identity);
         // `quorate_wire::hints` explains what these offsets tell Quorate's client.
         if rejection.error_code == ErrorCode::UNKNOWN_PRODUCER_ID {

@@ -2,7 +2,7 @@
 
 use super::context::{Context, Requester};
 use super::rejection::{BatchRejection, BatchResult};
-use crate::replica::{ProduceError, Produced};
+use crate::replica::{AppendError, ProduceError, Produced};
 use crate::work::batch_check::ValidationResults;
 use bytes::Bytes;
 use quorate_format::{BatchInfo, Codec, Decompressor, validate_and_detect_conditions};
@@ -85,10 +85,17 @@ impl ProducedBatch<'_> {
     /// Appends a batch that has passed both checks, unless one of its conditions fails.
     #[inline]
     pub(super) fn append(self, cx: &mut Context, format: &WellFormed) -> BatchResult<Produced> {
+        // A request waits for the key index as a whole, so only its later batches can find it busy.
+        if self.index_in_request > 0 && cx.replica.is_key_index_busy() {
+            let error = AppendError::NotReady;
+            return Err(BatchRejection::from_append_error(*self.requester, error));
+        }
+        let mut info = format.info;
+        info.has_only_tombstones |= self.validation.has_only_tombstones(self.index_in_request);
         let batch = NewBatch::from_request_frame(self.records, self.requester.origin.frame_bytes);
         let keys = self.validation.keys_for_batch(self.index_in_request);
         cx.replica
-            .append_if_conditions_hold(cx.now, batch, &format.info, format.has_conditions, keys)
+            .append_if_conditions_hold(cx.now, batch, &info, format.has_conditions, keys)
             .map_err(|error| BatchRejection::from_append_error(*self.requester, error))
     }
 

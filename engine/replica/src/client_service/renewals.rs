@@ -69,11 +69,13 @@ pub(super) struct Renewals {
     lingering: Vec<Renewal>,
     round_due_at: Option<Instant>,
     rounds: VecDeque<RenewalRound>,
+    /// The renewals that wait until the key index has applied a large batch.
+    postponed: Vec<(Requester, RenewalRequest)>,
 }
 
 impl PendingRequests for Renewals {
     fn needs_polling(&self) -> bool {
-        !self.rounds.is_empty()
+        !self.rounds.is_empty() || !self.postponed.is_empty()
     }
 
     fn deadline(&self) -> Option<Instant> {
@@ -82,6 +84,7 @@ impl PendingRequests for Renewals {
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.postponed.retain(|(requester, _)| !is_gone(*requester));
         let in_rounds = self.rounds.iter_mut().map(|round| &mut round.renewals);
         for renewals in in_rounds.chain([&mut self.lingering]) {
             renewals.retain(|renewal| !is_gone(renewal.requester));
@@ -106,6 +109,9 @@ impl Renewals {
         requester: Requester,
         request: &mut RenewalRequest,
     ) {
+        if cx.replica.is_indexing_large_batch() {
+            return self.postponed.push((requester, std::mem::take(request)));
+        }
         let response = RenewalResponse {
             topic: request.topic.clone(),
             topic_id: request.topic_id,
@@ -142,6 +148,9 @@ impl Renewals {
     /// anyway. Responds to the renewals whose rounds have ended.
     pub(super) fn on_tick(&mut self, cx: &mut Context, is_round_free: bool) {
         let now = cx.now.instant;
+        for (requester, mut request) in std::mem::take(&mut self.postponed) {
+            self.handle_renewal(cx, requester, &mut request);
+        }
         if self
             .round_due_at
             .take_if(|at| *at <= now || is_round_free)

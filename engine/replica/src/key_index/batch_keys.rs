@@ -7,9 +7,12 @@ use siphasher::sip128::SipHasher13;
 use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU32;
 
-/// Maximum number of keys and conditions per request, which bounds the indexing work on the raft
-/// loop.
+/// Maximum number of keys and conditions per request, which bounds the time that the raft loop
+/// needs to check them.
 pub(crate) const KEYS_AND_CONDITIONS_MAX: usize = 262_144;
+
+/// The bytes of long keys that count as one key. Compression could otherwise multiply their memory.
+const BYTES_PER_COUNTED_KEY: usize = 64;
 
 /// The number of leading bytes of a key by which a list can skip parts of the log.
 const KEY_PREFIX_BYTES_MAX: usize = 512;
@@ -53,7 +56,7 @@ pub(crate) struct KeyChange {
 }
 
 /// The key changes and conditions of one batch, both in record order.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct BatchKeys {
     pub key_changes: Vec<KeyChange>,
     /// The batch's conditions, each with the relative offset of its record.
@@ -73,17 +76,22 @@ pub(crate) struct BatchKeys {
 }
 
 impl BatchKeys {
+    /// Returns how much the batch counts against [`KEYS_AND_CONDITIONS_MAX`].
     pub(crate) fn len(&self) -> usize {
-        self.key_changes.len() + self.conditions.len()
+        let key_bytes = self.key_prefixes.len() - self.key_changes.len();
+        (self.key_changes.len() + self.conditions.len()).max(key_bytes / BYTES_PER_COUNTED_KEY)
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.key_prefixes.capacity()
+            + self.key_changes.capacity() * size_of::<KeyChange>()
+            + self.conditions.capacity() * size_of::<(u32, Condition<KeyHash>)>()
     }
 
     /// Frees the memory that an unusually large batch has left behind.
     #[inline]
     pub(crate) fn release_excess_memory(&mut self) {
-        let bytes = self.key_prefixes.capacity()
-            + self.key_changes.capacity() * size_of::<KeyChange>()
-            + self.conditions.capacity() * size_of::<(u32, Condition<KeyHash>)>();
-        if bytes > RETAINED_BYTES_MAX {
+        if self.memory_bytes() > RETAINED_BYTES_MAX {
             *self = Self::default();
         }
     }
@@ -179,7 +187,8 @@ impl BatchKeys {
             self.needs_idempotence |= depends_on_log && !does_writer_check;
             if self.len() > limit {
                 return Err(invalid(
-                    "the batch has more than 262,144 keys and conditions. Send smaller batches",
+                    "the batch has more than 262,144 keys and conditions, or more than 16 MiB of \
+                     keys. Send smaller batches",
                 ));
             }
         }

@@ -40,8 +40,13 @@ impl ExpiringValue {
     }
 
     fn memory_bytes(&self) -> usize {
-        EXPIRING_KEY_OVERHEAD_BYTES + self.key.len()
+        memory_bytes_of_key(&self.key)
     }
+}
+
+/// Returns the memory that `key` needs while it has a TTL.
+pub(super) fn memory_bytes_of_key(key: &[u8]) -> usize {
+    EXPIRING_KEY_OVERHEAD_BYTES + key.len()
 }
 
 #[derive(Default)]
@@ -67,6 +72,13 @@ impl ExpiringValues {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         self.live_memory_bytes
+    }
+
+    /// Returns the memory of the live value at `offset`, or 0 if it has no TTL.
+    pub(super) fn memory_bytes_at(&self, offset: Offset) -> usize {
+        self.live
+            .get(&offset)
+            .map_or(0, ExpiringValue::memory_bytes)
     }
 
     /// Returns the size of the values in a saved index.

@@ -42,6 +42,7 @@ impl Member {
                 self.service
                     .serve_readers(now, &mut self.replica, &mut self.responses);
             }
+            self.service.end_iteration();
             self.replica.finish_fast_path_iteration(now);
         } else {
             self.iteration_schedule.next_full_iteration_at =

@@ -8,6 +8,7 @@ mod group_hold;
 mod hidden_topics;
 mod key_filters;
 mod many_readers;
+mod request_costs;
 
 use super::*;
 use crate::client_service::{BatchRules, ProducerIds, ServiceOptions};

@@ -11,7 +11,6 @@
 //! confirmation round.
 
 use super::{ProduceError, Produced, Replica};
-use crate::key_index::KeyIndex;
 use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX};
 use crate::now::Now;
 use quorate_format::{
@@ -20,6 +19,7 @@ use quorate_format::{
 };
 use quorate_raft::{Offset, VoterChangeError};
 use quorate_storage::tail::NewBatch;
+use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 const MISSPELT_HEADER_MESSAGE: &str = "a header name resembles a condition or a TTL, but is not a \
@@ -149,7 +149,7 @@ impl Replica {
         hashed: Option<&BatchKeys>,
     ) -> Result<Produced, AppendError> {
         let batch = new.bytes();
-        if let Err(error) = self.check_room(batch)
+        if let Err(error) = self.check_room(info.has_only_tombstones)
             && !self.is_exempt_rewrite(batch, hashed)
         {
             return Err(error.into());
@@ -241,29 +241,22 @@ impl Replica {
                 .max(data_end)
         });
         check_end_conditions(keys, data_end, known_from..=base).map_err(AppendError::Failed)?;
-        let Some(index) = self
-            .derived
-            .key_indexer
-            .index
-            .as_mut()
-            .filter(|_| is_indexed)
-        else {
+        let indexer = &mut self.derived.key_indexer;
+        let Some(index) = indexer.index.as_ref().filter(|_| is_indexed) else {
             return Ok(());
         };
         let before = index.key_count();
         let expiring_bytes_before = index.expiring.memory_bytes();
-        check_key_conditions(keys, index).map_err(AppendError::Failed)?;
-        if index.key_count() > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
-            assert!(index.truncate(base), "the last batch can be undone");
+        let after = indexer.preview(keys).map_err(AppendError::Failed)?;
+        if after.key_count > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
             return Err(AppendError::TooManyKeys(max));
         }
         if let Some(max) = expiring_bytes_max
-            && index.expiring.memory_bytes() as u64 > max.max(expiring_bytes_before as u64)
+            && after.expiring_memory_bytes as u64 > max.max(expiring_bytes_before as u64)
         {
-            assert!(index.truncate(base), "the last batch can be undone");
             return Err(AppendError::TooManyExpiringKeys(max));
         }
-        index.advance_indexed_end(Offset(base.0 + i64::from(info.count)));
+        indexer.add_keys(base..base + i64::from(info.count), Cow::Borrowed(keys));
         Ok(())
     }
 
@@ -367,33 +360,5 @@ fn check_end_conditions(
             ));
         }
     }
-    Ok(())
-}
-
-/// Checks a batch's key conditions, and adds it to `index` if they hold. Each record sees the
-/// earlier records of the batch, because client libraries merge unrelated sends.
-fn check_key_conditions(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondition> {
-    let (base, mut changes) = (index.indexed_end_offset(), &keys.key_changes[..]);
-    for &(record, condition) in &keys.conditions {
-        let (earlier, rest) =
-            changes.split_at(changes.partition_point(|one| one.offset_delta < record));
-        index.apply_key_changes(base, keys, earlier);
-        changes = rest;
-        let (key, expected) = match condition {
-            Condition::Offset(offset) => (changes[0].key, Some(offset)),
-            Condition::Absent => (changes[0].key, None),
-            Condition::Other(key, offset) => (key, Some(offset)),
-            _ => continue,
-        };
-        if index.get(key) != expected {
-            assert!(index.truncate(base), "the last batch can be undone");
-            return Err(FailedCondition::new(
-                record,
-                condition.name(),
-                index.get(key),
-            ));
-        }
-    }
-    index.apply_key_changes(base, keys, changes);
     Ok(())
 }

@@ -142,7 +142,7 @@ impl Replica {
         }
         let count = builder.count().unsigned_abs();
         let batch = builder.build();
-        if self.check_room(&batch).is_ok()
+        if self.check_room(true).is_ok()
             && let Ok(placed) = self.append_as_leader(now, &batch, count)
         {
             self.expiry.uncommitted_end = Some(placed.end);

@@ -127,7 +127,8 @@ impl Replica {
 
     /// Starts the next step of loading, removing or saving the file.
     pub(super) fn maintain_key_index_file(&mut self, now: Now) {
-        if self.index_cache.running_step.is_some() {
+        // A saved index must begin and end between two batches.
+        if self.index_cache.running_step.is_some() || self.is_indexing_large_batch() {
             return;
         }
         if self.derived.key_indexer.awaits_saved_index {

@@ -67,6 +67,19 @@ impl Replica {
         }
     }
 
+    /// Returns whether the key index will reach the end of the log only after further iterations,
+    /// because it is applying a large batch in steps.
+    #[inline]
+    pub(crate) fn is_indexing_large_batch(&self) -> bool {
+        self.derived.key_indexer.has_large_batch()
+    }
+
+    /// Returns whether further batches with many keys must wait for a later iteration.
+    #[inline]
+    pub(crate) fn is_key_index_busy(&self) -> bool {
+        self.derived.key_indexer.is_busy()
+    }
+
     /// Returns the key index if it is up to date with the log, and has no key that an earlier
     /// leader has removed.
     pub(super) fn up_to_date_key_index(&self) -> Option<&KeyIndex> {

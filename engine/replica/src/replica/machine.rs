@@ -7,7 +7,7 @@ use crate::now::Now;
 use crate::work::Work;
 use crate::work::batch_check::RecordFilter;
 use bytes::Bytes;
-use quorate_format::{Cleanup, CleanupPolicy, StateMachineRecord};
+use quorate_format::{Cleanup, CleanupPolicy, Record, StateMachineRecord, records};
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_storage::{PendingStateSave, ReadError, SnapshotPlan, SnapshotRead, StorageError};
 use std::sync::Arc;
@@ -104,7 +104,8 @@ impl Replica {
         batch: &[u8],
         count: u32,
     ) -> Result<(), ProduceError> {
-        self.check_room(batch)?;
+        let is_tombstone = |record: Result<Record, _>| record.is_ok_and(|one| one.value.is_none());
+        self.check_room(records(batch).is_ok_and(|mut all| all.all(is_tombstone)))?;
         let placed = self
             .append_as_leader(now, batch, count)
             .map_err(ProduceError::NotLeader)?;

@@ -88,14 +88,12 @@ impl ProduceError {
 }
 
 impl Replica {
-    pub(crate) fn check_room(&self, batch: &[u8]) -> Result<(), ProduceError> {
-        if self.lacks_disk_space() && !self.is_exempt_tombstone_batch(batch) {
+    pub(crate) fn check_room(&self, has_only_tombstones: bool) -> Result<(), ProduceError> {
+        let is_exempt = || has_only_tombstones && self.has_allowance_for_tombstones();
+        if self.lacks_disk_space() && !is_exempt() {
             return Err(ProduceError::DiskFull);
         }
-        if let Some(max) = self
-            .quota_if_exhausted()
-            .filter(|_| !self.is_exempt_tombstone_batch(batch))
-        {
+        if let Some(max) = self.quota_if_exhausted().filter(|_| !is_exempt()) {
             return Err(ProduceError::QuotaUsedUp { max });
         }
         Ok(())

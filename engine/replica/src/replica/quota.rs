@@ -12,9 +12,7 @@
 
 use super::Replica;
 use crate::key_index::batch_keys::{BatchKeys, KeyChange};
-use quorate_format::{
-    BATCH_HEADER_BYTES, BatchHeader, Cleanup, Codec, ConditionSupport, Decompressor,
-};
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Cleanup, Codec, ConditionSupport};
 use quorate_raft::{Mutant, Offset};
 use quorate_storage::SnapshotInfo;
 
@@ -199,9 +197,8 @@ impl Replica {
         changes.len() == header.count.unsigned_abs() as usize && changes.iter().all(is_exempt)
     }
 
-    /// Returns whether `batch` consists of tombstones that may be appended despite a full disk or
-    /// quota.
-    pub(super) fn is_exempt_tombstone_batch(&self, batch: &[u8]) -> bool {
+    /// Returns whether a batch of tombstones may be appended despite a full disk or quota.
+    pub(super) fn has_allowance_for_tombstones(&self) -> bool {
         let is_stuck =
             self.is_disk_full() && self.unflushed_bytes() >= FULL_DISK_UNFLUSHED_BYTES_MAX;
         let allowances = 1 + u64::from(self.has_allowance_for_rewrites());
@@ -209,14 +206,7 @@ impl Replica {
             || self.supported_conditions() == ConditionSupport::On)
             && self.is_within_allowances(allowances)
             && !is_stuck
-            && has_only_tombstones(batch)
     }
-}
-
-fn has_only_tombstones(batch: &[u8]) -> bool {
-    let mut decompressor = Decompressor::new();
-    let records = decompressor.records(batch);
-    records.is_ok_and(|mut records| records.all(|one| one.is_ok_and(|one| one.value.is_none())))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use quorate_wire::produce::ProduceRequest;
 /// batch does not cause the others to fail.
 const DECOMPRESSION_BUDGET_BATCHES: u64 = 2;
 
-/// Maximum number of invalid records per batch that a response lists.
+/// Maximum number of invalid records that a response lists for its first rejected batch.
 const RECORD_ERRORS_MAX: usize = 100;
 
 /// Identifies a job that was passed to a worker thread.
@@ -125,6 +125,8 @@ pub(crate) struct ValidationResults {
     /// The hashed keys of batches that have conditions or must be indexed, sorted by batch index.
     keys_per_batch: Vec<(usize, BatchKeys)>,
     key_count: usize,
+    /// The indexes of the batches without any value, ascending.
+    tombstone_batches: Vec<usize>,
 }
 
 impl ValidationResults {
@@ -158,18 +160,35 @@ impl ValidationResults {
                     self.key_count += keys.len();
                     self.keys_per_batch.push((place, keys));
                 }
+                self.tombstone_batches
+                    .extend(checked.has_only_tombstones.then_some(place));
                 Ok(checked.uncompressed_bytes)
             });
         match &checked {
             Err(fault) => self.batch_errors.push((place, fault.clone())),
             Ok(_) if key_rules.has_record_checks() => {
-                let refused = key_rules.record_errors(batch, decompressor);
+                let count_max = RECORD_ERRORS_MAX
+                    .saturating_sub(self.batch_errors.len())
+                    .max(1);
+                let refused = key_rules.record_errors(batch, decompressor).take(count_max);
                 self.batch_errors
                     .extend(refused.map(|fault| (place, fault)));
             }
             Ok(_) => {}
         }
         checked
+    }
+
+    /// Returns the memory of the hashed keys, which can be far more than the size of the request.
+    #[inline]
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let batches = self.keys_per_batch.iter();
+        batches.map(|(_, keys)| keys.memory_bytes()).sum()
+    }
+
+    #[inline]
+    pub(crate) fn has_only_tombstones(&self, place: usize) -> bool {
+        self.tombstone_batches.binary_search(&place).is_ok()
     }
 
     pub(crate) fn keys_for_batch(&self, place: usize) -> Option<&BatchKeys> {
@@ -261,6 +280,7 @@ impl BatchRules {
         Ok(CheckedRecords {
             uncompressed_bytes: batch.len() as u64,
             has_condition_headers: false,
+            has_only_tombstones: false,
         })
     }
 }

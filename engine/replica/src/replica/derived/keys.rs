@@ -3,21 +3,37 @@
 //! Normally each batch is indexed as it is appended. A new index begins with the saved one if
 //! that matches the log (`index_cache.rs`). It then scans the rest of the snapshot and the log, one
 //! bounded step per loop iteration. The index also falls behind when a batch is too large to
-//! decompress inline and a worker thread has to hash its keys.
+//! parse inline and a worker thread has to hash its keys.
+//!
+//! The largest batch takes longer to index than followers wait for a silent leader. So the keys of
+//! a *large batch* are applied in steps, one for each loop iteration. Everything that needs the
+//! index at the end of the log waits meanwhile: appends, renewals and reads by key. After the last
+//! step, bulk appends wait for one more iteration, so that they cannot starve the other requests.
 
 use super::index_lag::IndexLag;
 use crate::key_index::KeyIndex;
 use crate::key_index::batch_keys::{BatchKeys, KeyHasher};
+use crate::key_index::preview::{EarlierChanges, IndexSize};
 use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
 use crate::work::read_id::ReadId;
 use bytes::Bytes;
-use quorate_format::{BatchError, BatchHeader, Codec, Decompressor};
+use quorate_format::{BatchError, BatchHeader, Codec, Decompressor, FailedCondition};
 use quorate_raft::{Instant, Offset};
+use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Maximum decompressed size of a batch that is indexed on the raft loop.
 const INLINE_INDEXING_BYTES_MAX: u64 = 128 << 10;
-const ITERATION_DECOMPRESS_BYTES_MAX: usize = 2 << 20;
+
+/// The number of keys after which a loop iteration stops indexing. A batch with more is large.
+const KEYS_PER_STEP: usize = 16_384;
+
+/// The decompressed bytes that take about as long as indexing one key.
+const DECOMPRESSED_BYTES_PER_KEY: usize = 128;
+
+/// The cost of starting a decompression, in keys. An LZ4 frame can ask for megabytes of buffers.
+const DECOMPRESSION_START_KEYS: usize = 64;
 
 /// Delay before a failed read is retried.
 const READ_RETRY_MS: u64 = 100;
@@ -33,6 +49,13 @@ enum IndexerWaitReason {
     Read(ReadId, Option<Offset>),
     Hashes(BatchJobId),
     Failed,
+}
+
+/// A batch whose keys are being applied in steps.
+struct LargeBatch {
+    offsets: Range<Offset>,
+    keys: BatchKeys,
+    applied_count: usize,
 }
 
 /// The key index and its catch-up state. The index exists only while key conditions are enabled.
@@ -60,7 +83,12 @@ pub(crate) struct KeyIndexer {
     unindexed_batches: VecDeque<Bytes>,
     wait_reason: Option<IndexerWaitReason>,
     decompressor: Decompressor,
-    decompressed_bytes: usize,
+    large_batch: Option<LargeBatch>,
+    earlier_changes: EarlierChanges,
+    /// The work that this iteration has spent on batches in the log, in keys.
+    stored_work: usize,
+    /// The work that this iteration has spent on produced batches, in keys.
+    produced_work: usize,
     queued_hash_job: Option<BatchCheck>,
     hash_job_count: u64,
 }
@@ -83,6 +111,8 @@ impl KeyIndexer {
     pub(crate) fn clear(&mut self) {
         self.cancel_pending_work();
         self.index = None;
+        self.large_batch = None;
+        self.produced_work = 0;
         self.awaits_saved_index = false;
         self.unsaved_work = 0;
         self.scanned_bytes = 0;
@@ -96,12 +126,65 @@ impl KeyIndexer {
 
     pub(crate) fn on_truncate(&mut self, end: Offset) {
         self.cancel_pending_work();
+        self.large_batch.take_if(|large| large.offsets.end > end);
         if self
             .index
             .as_mut()
             .is_some_and(|index| !index.truncate(end))
         {
             self.clear();
+        }
+    }
+
+    /// Returns whether a large batch is being indexed. The index may then end inside that batch.
+    #[inline]
+    pub(crate) fn has_large_batch(&self) -> bool {
+        self.large_batch.is_some()
+    }
+
+    /// Returns whether further batches with many keys must wait for a later iteration.
+    #[inline]
+    pub(crate) fn is_busy(&self) -> bool {
+        self.has_large_batch() || self.produced_work >= KEYS_PER_STEP
+    }
+
+    /// Checks a produced batch against the index, which must be at the end of the log.
+    pub(crate) fn preview(&mut self, keys: &BatchKeys) -> Result<IndexSize, FailedCondition> {
+        self.produced_work += keys.len();
+        let index = self.index.as_ref().expect("only an index has keys");
+        index.preview(keys, &mut self.earlier_changes)
+    }
+
+    /// Adds the keys of the next batch to the index: at once, or in steps if the batch is large.
+    pub(crate) fn add_keys(&mut self, offsets: Range<Offset>, keys: Cow<'_, BatchKeys>) {
+        assert!(!self.has_large_batch(), "batches are indexed in order");
+        if keys.key_changes.len() > KEYS_PER_STEP {
+            self.large_batch = Some(LargeBatch {
+                offsets,
+                keys: keys.into_owned(),
+                applied_count: 0,
+            });
+            return;
+        }
+        let index = self.index.as_mut().expect("only an index has batches");
+        index.apply_key_changes(offsets.start, &keys, &keys.key_changes);
+        index.advance_indexed_end(offsets.end);
+    }
+
+    fn apply_step_of_large_batch(&mut self) {
+        let (Some(large), Some(index)) = (&mut self.large_batch, &mut self.index) else {
+            return;
+        };
+        let rest = &large.keys.key_changes[large.applied_count..];
+        let step = &rest[..rest.len().min(KEYS_PER_STEP)];
+        index.apply_key_changes(large.offsets.start, &large.keys, step);
+        large.applied_count += step.len();
+        self.produced_work = KEYS_PER_STEP;
+        if step.len() < rest.len() {
+            index.advance_indexed_end(index.indexed_end_offset());
+        } else {
+            index.advance_indexed_end(large.offsets.end);
+            self.large_batch = None;
         }
     }
 
@@ -116,13 +199,16 @@ impl KeyIndexer {
         let Some(index) = &self.index else { return };
         let is_next = index.indexed_end_offset() == header.base_offset;
         self.count_unsaved_batch(header);
-        if is_next && self.decompressed_bytes < ITERATION_DECOMPRESS_BYTES_MAX {
+        if is_next && !self.has_large_batch() && self.stored_work < KEYS_PER_STEP {
             self.tombstones_needed_from = Offset(0);
             self.index_batch(header, batch);
         }
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        if self.is_busy() {
+            return Some(Instant(0));
+        }
         match self.wait_reason? {
             IndexerWaitReason::Time(at) => Some(at),
             IndexerWaitReason::Read(..)
@@ -134,7 +220,8 @@ impl KeyIndexer {
     /// Advances the index one step toward `end`. Returns the offset to read from if it needs more
     /// batches.
     pub(crate) fn advance_index(&mut self, now: Instant, end: Offset) -> Option<Offset> {
-        self.decompressed_bytes = 0;
+        self.stored_work = 0;
+        self.produced_work = 0;
         match self.wait_reason {
             Some(IndexerWaitReason::Failed) => {
                 self.wait_reason = Some(IndexerWaitReason::Time(now.plus_ms(READ_RETRY_MS)))
@@ -142,9 +229,10 @@ impl KeyIndexer {
             Some(IndexerWaitReason::Time(at)) if at <= now => self.wait_reason = None,
             _ => {}
         }
+        self.apply_step_of_large_batch();
         self.index_pending_batches(now);
         let next = self.index.as_ref()?.indexed_end_offset();
-        (next < end && self.wait_reason.is_none() && !self.awaits_saved_index).then_some(next)
+        (next < end && self.may_index_next_batch() && !self.awaits_saved_index).then_some(next)
     }
 
     /// Indexes the batches that [`Self::advance_index`] requested, when they were found in memory.
@@ -187,25 +275,24 @@ impl KeyIndexer {
         header: &BatchHeader,
         keys: Result<BatchKeys, BatchError>,
     ) {
-        if let Some(index) = &mut self.index
-            && self
-                .wait_reason
-                .take_if(|wait| *wait == IndexerWaitReason::Hashes(id))
-                .is_some()
-        {
+        if self.wait_reason == Some(IndexerWaitReason::Hashes(id)) {
+            self.wait_reason = None;
             let keys = keys.unwrap_or_else(|error| {
                 // Consumers cannot read it either, and all replicas skip the same batch.
                 let offset = header.base_offset;
                 tracing::error!(%error, %offset, "the keys of a malformed batch are not indexed");
                 BatchKeys::default()
             });
-            index.apply_key_changes(header.base_offset, &keys, &keys.key_changes);
-            index.advance_indexed_end(header.end_offset());
+            self.add_keys(header.base_offset..header.end_offset(), Cow::Owned(keys));
         }
     }
 
+    fn may_index_next_batch(&self) -> bool {
+        self.wait_reason.is_none() && !self.has_large_batch()
+    }
+
     fn index_pending_batches(&mut self, now: Instant) {
-        while self.wait_reason.is_none()
+        while self.may_index_next_batch()
             && let Some(batches) = self.unindexed_batches.front_mut()
         {
             let header = BatchHeader::parse(batches).expect("reads give whole batches");
@@ -222,7 +309,7 @@ impl KeyIndexer {
                     Some(BatchCheck { id, kind }),
                     Some(IndexerWaitReason::Hashes(id)),
                 );
-            } else if self.decompressed_bytes >= ITERATION_DECOMPRESS_BYTES_MAX {
+            } else if self.stored_work >= KEYS_PER_STEP {
                 self.wait_reason = Some(IndexerWaitReason::Time(now));
             }
         }
@@ -232,6 +319,9 @@ impl KeyIndexer {
     fn index_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         let index = self.index.as_mut().expect("only an index has batches");
         if !header.is_control() {
+            if header.count.unsigned_abs() as usize > KEYS_PER_STEP {
+                return false;
+            }
             let Ok(plain) = self.decompressor.uncompressed_record_bytes(
                 header,
                 batch,
@@ -240,7 +330,8 @@ impl KeyIndexer {
                 return false;
             };
             if header.codec() != Codec::None {
-                self.decompressed_bytes += plain.len();
+                self.stored_work +=
+                    DECOMPRESSION_START_KEYS + plain.len() / DECOMPRESSED_BYTES_PER_KEY;
             }
             if self
                 .batch_keys_buffer
@@ -249,6 +340,7 @@ impl KeyIndexer {
             {
                 return false;
             }
+            self.stored_work += self.batch_keys_buffer.key_changes.len();
             index.apply_key_changes(
                 header.base_offset,
                 &self.batch_keys_buffer,
