@@ -93,6 +93,15 @@ pub trait Disk: Clone + Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Gives the file `from` the second name `to` in the same directory. The name is durable after
+    /// [`Disk::sync_dir`].
+    ///
+    /// # Errors
+    /// Returns any I/O error, `AlreadyExists`, or `Unsupported` if the disk has no hard links.
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Returns the free space of the volume that holds the given directory, if it is known.
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {
         None

@@ -97,7 +97,7 @@ pub use snapshot::{
 };
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, derived_state_in_snapshot, inspect_snapshot,
-    read_backup_access_flags,
+    open_backup, read_backup_access_flags,
 };
 pub use tools::backup_metadata::BackupMetadata;
 pub use tools::checkpoint::CheckpointWriter;
@@ -106,7 +106,8 @@ pub use tools::fresh_start::{GapRule, OFFSET_GAP};
 pub use tools::live_copy::{live_copy_recoverable_end, trim_live_copy};
 pub use tools::recover::Survivor;
 pub use tools::remains::SurvivingLog;
-pub use tools::restore::{Restore, copy_snapshot_with_new_end, is_left_by_restore};
+pub use tools::restore::{Restore, is_left_by_restore, turn_backup_into_log};
+pub use tools::restore_gap::extend_snapshot_over_gap;
 pub use tools::rollback::DurablePosition;
 pub use tools::successor::ReplacementLog;
 pub use tools::swap::{ENFORCED_ACCESS_FILE_NAME, finish_swap, is_swap_interrupted};

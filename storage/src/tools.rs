@@ -9,6 +9,7 @@ pub(crate) mod live_copy;
 pub(crate) mod recover;
 pub(crate) mod remains;
 pub(crate) mod restore;
+pub(crate) mod restore_gap;
 pub(crate) mod rollback;
 pub(crate) mod salvage;
 pub(crate) mod successor;

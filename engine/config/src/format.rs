@@ -247,8 +247,8 @@ pub enum FormatError {
 pub struct BackupSource<'a> {
     /// The path of the backup file.
     pub path: &'a Path,
-    /// A progress callback, invoked with the number of bytes read since the previous call.
-    pub progress: &'a mut dyn FnMut(u64),
+    /// A progress callback, invoked with the header of each batch that has been read.
+    pub progress: &'a mut dyn FnMut(quorate_format::BatchHeader),
 }
 
 /// Formats the data directory of `config` for a quorum with the initial voters `first`, creating

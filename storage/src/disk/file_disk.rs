@@ -121,6 +121,10 @@ impl Disk for FileDisk {
         }
     }
 
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        std::fs::hard_link(from, to)
+    }
+
     fn free_bytes(&self, dir: &Path) -> Option<u64> {
         // Some FUSE file systems report zero for all sizes.
         let volume = rustix::fs::statvfs(dir)

@@ -387,6 +387,18 @@ impl Disk for SimDisk {
         state.check_not_crashed()
     }
 
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let mut state = self.state();
+        state.begin_mutating_operation()?;
+        let inode = state.find_inode(from).ok_or_else(not_found_error)?;
+        if state.find_inode(to).is_some() {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        let (dir, name) = split_dir_and_file_name(to);
+        state.dir(&dir)?.record_change(DirChange::Set(name, inode));
+        state.check_not_crashed()
+    }
+
     fn free_bytes(&self, _: &Path) -> Option<u64> {
         let room = self.state().faults.capacity_bytes?;
         Some(room.saturating_sub(self.used_room()))

@@ -12,6 +12,9 @@ use quorate_raft::Offset;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+/// The size of each disk read for batches, which limits what is read beyond the last wanted one.
+const READ_STEP_BYTES: usize = 64 * 1024;
+
 /// A read of a snapshot.
 #[derive(Clone, Debug)]
 pub struct SnapshotRead {
@@ -232,21 +235,30 @@ impl SnapshotRead {
     ) -> Result<bool, ReadError> {
         let from = offsets.start.max(*next);
         let mut scanner = self.scanner(file, positions, self.bytes_max + 16 * 1024)?;
+        scanner.set_read_size(READ_STEP_BYTES);
         loop {
             let position = scanner.position();
+            // A batch that does not fit is not read, because the next call would read it again.
+            let scan_error = |error| convert_scan_error(error, &self.path, position, from);
+            if !out.is_empty()
+                && let Some(header) = scanner.peek().map_err(scan_error)?
+                && header.base_offset < offsets.end
+                && header.last_offset() >= from
+                && !header.is_control()
+                && out.len() + header.size > self.bytes_max
+            {
+                return Ok(false);
+            }
             match scanner.next() {
                 Ok(Some(batch)) if batch.header.base_offset >= offsets.end => return Ok(true),
                 Ok(Some(batch)) if batch.header.last_offset() < from => {}
                 Ok(Some(batch)) if StateMachineBatch::decode(batch.bytes).is_some() => {}
                 Ok(Some(batch)) => {
-                    if !out.is_empty() && out.len() + batch.bytes.len() > self.bytes_max {
-                        return Ok(false);
-                    }
                     out.extend_from_slice(batch.bytes);
                     *next = batch.header.end_offset();
                 }
                 Ok(None) => return Ok(true),
-                Err(error) => return Err(convert_scan_error(error, &self.path, position, from)),
+                Err(error) => return Err(scan_error(error)),
             }
         }
     }

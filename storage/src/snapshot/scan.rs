@@ -7,7 +7,7 @@
 use crate::disk::DiskFile;
 use crate::log::scan::{BatchScanner, ScanError, ScannedBatch};
 use crate::snapshot::info::SnapshotInfo;
-use quorate_format::{BatchError, offset_and_epoch_checksum};
+use quorate_format::{BatchError, BatchHeader, offset_and_epoch_checksum};
 use quorate_raft::Offset;
 use std::io;
 use std::ops::Range;
@@ -127,6 +127,16 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
     /// Returns the position of the next batch, or of the invalid batch after an error.
     pub(crate) fn position(&self) -> u64 {
         self.scanner.position()
+    }
+
+    /// Limits each disk read to `bytes`.
+    pub(crate) fn set_read_size(&mut self, bytes: usize) {
+        self.scanner.set_read_size(bytes);
+    }
+
+    /// Returns the header of the next batch, which has not been validated.
+    pub(crate) fn peek(&mut self) -> Result<Option<BatchHeader>, ScanError> {
+        self.scanner.peek()
     }
 
     /// Returns the next batch; `None` at the end of the range.

@@ -18,8 +18,8 @@ use quorate_format::{
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
-/// A progress callback that receives the number of bytes read since the previous call.
-type ProgressCallback<'a> = &'a mut dyn FnMut(u64);
+/// A progress callback that receives the header of each batch that has been read.
+type ProgressCallback<'a> = &'a mut dyn FnMut(BatchHeader);
 
 /// Why a backup cannot be written or used.
 #[derive(Debug, thiserror::Error)]
@@ -199,6 +199,14 @@ pub struct SnapshotContents {
     pub records: u64,
 }
 
+/// Reads the metadata of a backup, which checks only its first and its last batch.
+///
+/// # Errors
+/// Fails if the file is unreadable or incomplete.
+pub fn open_backup(path: &Path) -> Result<SnapshotInfo, BackupError> {
+    open_snapshot(&FileDisk, path).map_err(to_backup_error(path))
+}
+
 /// Validates an entire Quorate or Kafka snapshot and counts its contents.
 ///
 /// # Errors
@@ -207,11 +215,11 @@ pub fn inspect_snapshot(
     path: &Path,
     progress: ProgressCallback<'_>,
 ) -> Result<SnapshotContents, BackupError> {
-    let info = open_snapshot(&FileDisk, path).map_err(to_backup_error(path))?;
+    let info = open_backup(path)?;
     let mut batches = 0;
     let mut records = 0;
     let see = |header: &BatchHeader, _: &[u8]| {
-        progress(header.size as u64);
+        progress(*header);
         if !header.is_control() {
             batches += 1;
             records += u64::from(header.count.unsigned_abs());

@@ -1,23 +1,28 @@
 //! Restores a backup into an empty log. New records start after an offset gap, so that offsets lost
 //! with the old quorum are never reused.
 
+use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, none_if_not_found};
-use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::error::{Context, Operation, StorageError};
 use crate::log::derived::DerivedState;
 use crate::log::history_file::HISTORY_FILE_NAME;
 use crate::log::log_start::LOG_START_FILE_NAME;
-use crate::snapshot::check::{check_batches, check_batches_via_mmap, scan_for_data_end_offset};
+use crate::snapshot::check::{check_batches_via_mmap, scan_for_data_end_offset};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
-use crate::snapshot::make::SnapshotError;
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::backup::{BackupError, NewVoters, derived_state_in_header, to_backup_error};
+use crate::tools::backup::{
+    BackupError, NewVoters, derived_state_in_header, derived_state_in_snapshot, open_backup,
+    to_backup_error,
+};
 use crate::tools::fresh_start::{GapRule, NewLogParams, write_new_log_state_files};
 use quorate_format::{
     BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotLogRange, StateMachineBatch,
 };
-use quorate_raft::{Epoch, Offset, OffsetAndEpoch, RestoreGapState, restore_position_from_clock};
-use std::io;
+use quorate_raft::{
+    Epoch, NodeId, Offset, OffsetAndEpoch, RestoreGapState, restore_position_from_clock,
+};
 use std::path::Path;
+use std::{fs, io};
 
 /// A constant that replaces the start offset when a restored log's origin ID is computed. It is
 /// used if that offset will come from the clock, and so is not known yet.
@@ -46,7 +51,7 @@ impl Restore<'_> {
     /// With [`GapRule::Offsets`], new records start at the snapshot's end. With [`GapRule::Clock`],
     /// the voters agree on that offset at their first election.
     ///
-    /// `progress` is called with the number of bytes read since the previous call.
+    /// `progress` is called with the header of each batch that has been read.
     ///
     /// # Errors
     /// Fails if the backup is damaged, if too few offsets or epochs remain after it, or on an I/O
@@ -54,7 +59,7 @@ impl Restore<'_> {
     pub fn run<D: Disk>(
         self,
         disk: &D,
-        progress: &mut dyn FnMut(u64),
+        progress: &mut dyn FnMut(BatchHeader),
     ) -> Result<SnapshotInfo, BackupError> {
         let path = self.path;
         let dir = self.dir;
@@ -119,7 +124,7 @@ impl Restore<'_> {
                 mix_into_hash(origin_id, header.base_offset.0.cast_unsigned()),
                 header.crc.into(),
             );
-            progress(header.size as u64);
+            progress(*header);
             writer.copy_batch(header, batch)
         };
         if let Err(error) = check_batches_via_mmap(disk, path, copy) {
@@ -168,47 +173,25 @@ impl Restore<'_> {
     }
 }
 
-/// Copies a restored log's initial snapshot `from`, changing its end to `to`. The voters have
-/// agreed to start new records there, so that the offsets of lost records are not reused.
+/// Makes the backup at `path` the snapshot of the empty log in `dir`, by renaming it.
+///
+/// The log leaves no offset gap and keeps the backup's header. So this suits only a temporary,
+/// read-only copy with the static `voters`, whose backup names no voters and no cluster.
 ///
 /// # Errors
-/// Fails on corruption or an I/O error.
-pub fn copy_snapshot_with_new_end<D: Disk>(
-    disk: &D,
-    dir: &Path,
-    from: &SnapshotInfo,
-    to: OffsetAndEpoch,
-) -> Result<SnapshotInfo, SnapshotError> {
-    let path = from.path(dir);
-    let explain = |error| match error {
-        RecoveryError::Storage(error) => SnapshotError::Storage(error),
-        other => SnapshotError::Corrupt {
-            path: path.clone(),
-            position: 0,
-            fault: other.to_string(),
-        },
+/// Fails if the backup is incomplete or on another file system, or on an I/O error.
+pub fn turn_backup_into_log(path: &Path, dir: &Path, voters: &[NodeId]) -> Result<(), BackupError> {
+    let backup = open_backup(path)?;
+    let state = derived_state_in_snapshot(path, backup.id.offset)?;
+    fs::rename(path, backup.path(dir)).during(Operation::Rename, path)?;
+    let beginning = NewLogParams {
+        snapshot_id: backup.id,
+        origin_id: mix_into_hash(CLOCK_BASED_START_PLACEHOLDER, backup.bytes),
+        offset_gap: RestoreGapState::Settled,
+        static_voters: Some(voters),
+        log_version: state.as_ref().map_or(0, DerivedState::required_log_version),
     };
-    let (mut header, _) = read_header(disk, &path).map_err(explain)?;
-    let state = derived_state_in_header(&header, from.id.offset);
-    let has_machine = state
-        .as_ref()
-        .is_some_and(|one| one.state_machine.is_some());
-    header.encoded_derived_state = state.map(|state| state.encode_for_snapshot(to.offset));
-    header.log_range = header.log_range.map(|place| SnapshotLogRange {
-        snapshot_id: to,
-        ..place
-    });
-    let name = SnapshotWriter::<D>::default_path(dir, to);
-    let mut writer = SnapshotWriter::create(disk, dir, name, header)?;
-    let mut copied = check_batches(disk, &path, |header, batch| {
-        writer.copy_batch(header, batch)
-    });
-    if has_machine && copied.is_ok() {
-        copied = (writer.add_state_machine_batch(StateMachineBatch::Restore(to.offset)))
-            .map_err(Into::into);
-    }
-    copied.inspect_err(|_| writer.abort()).map_err(explain)?;
-    Ok(writer.finish()?)
+    Ok(write_new_log_state_files(&FileDisk, dir, &beginning)?)
 }
 
 /// Adds a number to a hash that is the same in every release.

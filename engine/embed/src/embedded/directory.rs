@@ -10,7 +10,7 @@ use quorate_runtime::start::restore::{
     BackupWriter, RestoreSource, has_unconfirmed_restore, restore_from_source,
 };
 use quorate_state::driver::StateMachineSpec;
-use quorate_storage::{derived_state_in_snapshot, inspect_snapshot};
+use quorate_storage::{derived_state_in_snapshot, open_backup};
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -100,11 +100,10 @@ pub(super) fn write_divergence_marker(dir: &Path, reason: &str) {
     }
 }
 
-/// Validates a backup before it is restored, so that a wrong file leaves the directory empty for
-/// another attempt.
+/// Checks that a backup belongs to the state machine `spec`. The restore validates its batches.
 fn check_backup(path: &Path, spec: &StateMachineSpec) -> Result<(), Box<dyn Error>> {
     let unusable = |cause: String| format!("cannot restore {}: {cause}", path.display());
-    let info = inspect_snapshot(path, &mut drop)?.info;
+    let info = open_backup(path)?;
     let log =
         derived_state_in_snapshot(path, info.id.offset)?.filter(|log| log.state_machine.is_some());
     let log = log.ok_or_else(|| unusable("it is not a backup of a state machine".to_owned()))?;

@@ -58,8 +58,8 @@ pub(super) fn format_data_dir(args: &FormatArgs) -> Result<(), CliError> {
     let bytes_total = args.from.as_ref().and_then(|path| fs::metadata(path).ok());
     let bytes_total = bytes_total.map_or(0, |file| file.len());
     let mut bytes = 0;
-    let mut progress = |more| {
-        bytes += more;
+    let mut progress = |batch: quorate_format::BatchHeader| {
+        bytes += batch.size as u64;
         meter.tell(bytes, bytes_total);
     };
     let from = args.from.as_ref().map(|path| BackupSource {

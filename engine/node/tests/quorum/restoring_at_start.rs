@@ -93,6 +93,24 @@ fn restore_needs_the_same_backup_on_all_voters_and_later_starts_ignore_it() -> T
 }
 
 #[test]
+fn backup_with_a_damaged_record_is_refused_and_leaves_the_directory_usable() -> TestResult {
+    let mut nodes = Started::new(1)?;
+    nodes.start_new(1, &[]);
+    nodes.put("color", "precious");
+    let backup = save(&nodes, "backup");
+    let mut bytes = fs::read(&backup)?;
+    let at = bytes.windows(8).position(|word| word == b"precious");
+    bytes[at.ok_or("no record")?] ^= 1;
+    fs::write(&backup, bytes)?;
+    wipe(&mut nodes, &[1]);
+    let refused = nodes.expect_refused_start(1, &["--from", &backup]);
+    assert!(refused.stderr.contains("Correct --from"), "{refused:?}");
+    nodes.start_new(1, &[]);
+    assert_eq!(nodes.until_done(&["list", ""]), "");
+    Ok(())
+}
+
+#[test]
 fn single_wiped_voter_becomes_an_observer_instead_of_restoring_the_backup() -> TestResult {
     let (mut nodes, backup) = quorum_with_backup()?;
     wipe(&mut nodes, &[3]);

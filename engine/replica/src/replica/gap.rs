@@ -1,4 +1,4 @@
-//! Completes a restore by copying the backup's snapshot to the end of the offset gap that the
+//! Completes a restore by extending the backup's snapshot to the end of the offset gap that the
 //! voters agreed on. The gap keeps the offsets of lost records from being reused.
 
 use super::{Replica, voters_record};
@@ -43,6 +43,7 @@ impl Replica {
         let set = whole.info.voters.as_ref();
         let set = set.filter(|set| !set.voters.has_only_cleanup_policy());
         let voters = set.and_then(|set| voters_record(&self.derived.voters.listener, set));
+        self.snapshot_scrub.on_snapshot_created(&whole.info);
         self.snapshot_transfers.on_download_complete(whole.clone());
         self.start_with_snapshot(whole);
         self.raft

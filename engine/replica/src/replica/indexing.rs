@@ -8,7 +8,7 @@ use crate::now::Now;
 use crate::work::Work;
 use crate::work::batch_check::{BatchCheck, BatchJobId, KeyValidationRules};
 use quorate_format::{BatchError, BatchHeader, ConditionSupport};
-use quorate_raft::{Instant, Offset};
+use quorate_raft::{Instant, Offset, RestoreGapState};
 use quorate_storage::SnapshotRead;
 
 /// The time between two log lines about a long build of the index.
@@ -241,6 +241,10 @@ impl Replica {
     /// Advances the key index by one step, starting a disk read if needed.
     pub(super) fn advance_key_index(&mut self, now: Now) {
         self.apply_condition_settings();
+        // A restored log is replaced once its offset gap is agreed, which discards the index.
+        if self.raft.restore_gap() != RestoreGapState::Settled {
+            return;
+        }
         let keys = &mut self.derived.key_indexer;
         let Some(index) = &mut keys.index else { return };
         index.trim_undo_log(self.raft.high_watermark().unwrap_or_default());

@@ -21,7 +21,7 @@ use super::{PendingRead, ReadId, RepairState, Replica};
 use crate::now::Now;
 use crate::work::Work;
 use crate::work::snapshot_tasks::FileOperation;
-use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange};
+use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange, RestoreGapState};
 use quorate_storage::{
     ReadError, ReadRequester, ScrubPosition, SnapshotError, SnapshotInfo, SnapshotRead,
 };
@@ -79,6 +79,7 @@ impl Replica {
         });
         if let Some(id) = resumed.map(|newest| newest.id)
             && self.raft.should_repair_snapshots()
+            && self.raft.restore_gap() == RestoreGapState::Settled
         {
             self.on_snapshot_changed(now, Some(id));
             self.snapshot_scrub.next_file_position = position.snapshot_position;
@@ -191,7 +192,9 @@ impl Replica {
 
     /// Advances the check of the newest snapshot, or its replacement if it is damaged.
     pub(super) fn scrub_and_repair_snapshot(&mut self, now: Now) {
-        if !self.raft.should_repair_snapshots() {
+        // The first snapshot of a restored log changes until its offset gap is settled.
+        let is_final = self.raft.restore_gap() == RestoreGapState::Settled;
+        if !is_final || !self.raft.should_repair_snapshots() {
             return;
         }
         let newest = self.snapshots.newest().map(|newest| newest.id);

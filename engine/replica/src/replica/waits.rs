@@ -39,7 +39,7 @@ impl Replica {
         }
         if raft.restore_gap() == RestoreGapState::Agreed {
             let wait =
-                "the restore waits until this node has copied its backup past the offset gap";
+                "the restore waits until this node has extended its backup over the offset gap";
             return Some(match &self.snapshot_failures().reason {
                 Some(reason) => format!("{wait}, which has failed: {reason}"),
                 None => wait.to_owned(),

@@ -6,7 +6,7 @@ use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_storage::{
     DerivedState, Disk, Download, DownloadError, Pace, ProducerLimits, ReadError, ScrubPosition,
     SnapshotError, SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord,
-    copy_snapshot_with_new_end, remove_older_snapshots, remove_snapshot, reserve_snapshot_space,
+    extend_snapshot_over_gap, remove_older_snapshots, remove_snapshot, reserve_snapshot_space,
     snapshot_producers,
 };
 use std::ops::RangeInclusive;
@@ -171,7 +171,7 @@ impl FileOperation {
                 to,
                 limits,
             } => {
-                let copied = copy_snapshot_with_new_end(disk, &dir, &from, to);
+                let copied = extend_snapshot_over_gap(disk, &dir, &from, to);
                 let made =
                     copied.and_then(|info| Ok(load_snapshot_with_state(disk, &dir, info, limits)?));
                 return SnapshotDone::Made(made.map(Some));

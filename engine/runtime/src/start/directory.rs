@@ -10,8 +10,12 @@ use quorate_config::format::{
 use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
-use quorate_security::{BackupAccessSummary, load_node_client_security, prepare_restore};
-use quorate_storage::{GapRule, is_log_dir, lock_dir, switch_copy_on_write_off};
+use quorate_security::{
+    BackupAccessSummary, load_node_client_security, prepare_restore, remove_restore_markers,
+};
+use quorate_storage::{
+    BackupError, ENFORCED_ACCESS_FILE_NAME, GapRule, is_log_dir, lock_dir, switch_copy_on_write_off,
+};
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -23,6 +27,15 @@ const OFFLINE_CONFIG_FILE: &str = "commands.properties";
 /// Formats the data directory unless it is already formatted, restoring `backup` if given. Changes
 /// nothing if the file system or a certificate is unsuitable, or if a port is in use.
 pub fn format_if_empty(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
+    let progress = &mut drop;
+    format_from_source(config, backup.map(|path| BackupSource { path, progress }))
+}
+
+/// Acts like [`format_if_empty`], and reports each batch of the backup.
+pub(super) fn format_from_source(
+    config: &ServerConfig,
+    backup: Option<BackupSource<'_>>,
+) -> Result<(), ServerError> {
     let dir = &config.log_dir;
     let takes_any = config.allows_any_file_system;
     if Meta::read(dir).map_err(FormatError::from)?.is_some() {
@@ -50,7 +63,8 @@ pub fn format_if_empty(config: &ServerConfig, backup: Option<&Path>) -> Result<(
     check_data_dirs(config, takes_any)?;
     let _lock = lock_dir(dir)?;
     // Formatting reports a backup that cannot be read.
-    let saved = backup.and_then(|path| BackupAccessSummary::from_backup_file(path).ok());
+    let saved =
+        (backup.as_ref()).and_then(|from| BackupAccessSummary::from_backup_file(from.path).ok());
     if let Some(saved) = &saved {
         prepare_restore(&config.security, dir, saved)
             .map_err(ServerError::wrap_io_error("restore a backup"))?;
@@ -60,14 +74,19 @@ pub fn format_if_empty(config: &ServerConfig, backup: Option<&Path>) -> Result<(
         ignore_formatted: true,
         now_s: Clock::new().read().wall_ms.unsigned_abs() / 1000,
     };
-    let progress = &mut drop;
-    let from = backup.map(|path| {
-        (
-            BackupSource { path, progress },
-            GapRule::fixed_or_clock_based(None),
+    let from = backup.map(|from| (from, GapRule::fixed_or_clock_based(None)));
+    let formatted = format_with_offset_gap(config, request, &FirstVoters::Configured, from);
+    if saved.is_some()
+        && matches!(
+            formatted,
+            Err(FormatError::Backup(BackupError::Damaged { .. }))
         )
-    });
-    format_with_offset_gap(config, request, &FirstVoters::Configured, from)?;
+    {
+        // Damage shows only during the copy. The next attempt may have another backup, or none.
+        let _ = remove_restore_markers(dir);
+        let _ = fs::remove_file(config.topic_dir().join(ENFORCED_ACCESS_FILE_NAME));
+    }
+    formatted?;
     if let Some(saved) = saved.filter(|saved| saved.is_stored_in_log) {
         if saved.is_omitted_from_backup {
             tracing::info!("{}", saved.restore_message())

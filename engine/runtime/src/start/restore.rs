@@ -28,19 +28,22 @@ use super::security::security_error;
 use crate::loops::raft_loop::LoopError;
 use on_demand::ScratchDir;
 use quorate_config::ServerConfig;
-use quorate_config::format::{FormatError, Meta, is_written_by_restore, log_file_names};
+use quorate_config::format::{
+    BackupSource, FormatError, Meta, is_written_by_restore, log_file_names,
+};
 use quorate_config::meta_properties::{FILE_NAME, FROM_QUORUM, sync_dir, write_durably};
+use quorate_format::BatchHeader;
 use quorate_raft::{DirectoryId, RestoreGapState};
 use quorate_security::{load_node_client_security, remove_restore_markers};
 use quorate_state::driver::StateMachineSpec;
 use quorate_storage::{
-    FileDisk, SurvivingLog, derived_state_in_snapshot, inspect_snapshot, is_log_dir, lock_dir,
-    read_history,
+    BackupError, FileDisk, SurvivingLog, derived_state_in_snapshot, inspect_snapshot, is_log_dir,
+    lock_dir, open_backup, read_history,
 };
 use std::error::Error;
 use std::fs::{self, File};
-use std::hash::{DefaultHasher, Hasher};
-use std::io::{self, Read};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -73,16 +76,9 @@ impl RestoreSource<'_> {
     }
 }
 
-/// Restores `backup` if the directory has no data and no reachable voter has a log. Also cleans up
-/// after an interrupted or abandoned restore, so each start must call this.
-///
-/// # Errors
-/// Fails if a restore is due but the backup is unusable, or if the directory cannot be changed.
-pub fn restore_if_needed(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
-    restore_from_source(config, backup.map(RestoreSource::File), None)
-}
-
-/// Acts like [`restore_if_needed`], for a node that runs the state machine `spec`, if any.
+/// Restores `source` if the directory has no data and no reachable voter has a log. Also cleans up
+/// after an interrupted or abandoned restore, so each start must call this. `spec` is the node's
+/// state machine, if it has one.
 ///
 /// # Errors
 /// Fails if a restore is due but the backup is unusable, or if the directory cannot be changed.
@@ -145,24 +141,31 @@ pub fn restore_from_source(
         }
         return Ok(());
     };
-    let hash = match check_backup(backup, spec) {
-        Ok(hash)
-            if is_complete && marker == Some(&hash) && !has_seen_established_quorum(config) =>
-        {
-            return Ok(());
-        }
-        Ok(hash) => hash,
+    let may_stay = is_complete && !has_seen_established_quorum(config);
+    match check_backup(backup, spec, is_complete) {
+        Ok(hash) if may_stay && marker == hash.as_deref() => return Ok(()),
+        Ok(_) => {}
         Err(_) if is_complete && !backup.exists() => return Ok(()),
         Err(cause) => return Err(unusable_backup_error(backup, &*cause)),
-    };
+    }
     discard_log_and_identity(config).map_err(cannot_write)?;
     drop(lock);
     tracing::info!(
         "restoring {}. The quorum begins when all listed voters have restored the same backup",
         backup.display()
     );
-    directory::format_if_empty(config, Some(backup))?;
-    Ok(write_durably(dir, MARKER_FILE_NAME, hash.as_bytes()).map_err(cannot_write)?)
+    let mut hash = BackupHash::default();
+    let from = BackupSource {
+        path: backup,
+        progress: &mut |batch| hash.add(&batch),
+    };
+    directory::format_from_source(config, Some(from)).map_err(|error| match error {
+        ServerError::Format(FormatError::Backup(cause @ BackupError::Damaged { .. })) => {
+            unusable_backup_error(backup, &cause)
+        }
+        other => other,
+    })?;
+    Ok(write_durably(dir, MARKER_FILE_NAME, hash.finish().as_bytes()).map_err(cannot_write)?)
 }
 
 /// Returns whether the node in `dir` was started with a tentative restore.
@@ -251,21 +254,38 @@ fn has_running_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
     Ok(voter.is_some())
 }
 
-/// Validates a backup, and returns a hash of the file.
-fn check_backup(path: &Path, spec: Option<&StateMachineSpec>) -> Result<String, Box<dyn Error>> {
-    let mut file = File::open(path)?;
-    let info = inspect_snapshot(path, &mut drop)?.info;
+/// A hash of a backup's content, computed from the checksums that its batches have anyway.
+#[derive(Default)]
+struct BackupHash(DefaultHasher);
+
+impl BackupHash {
+    fn add(&mut self, batch: &BatchHeader) {
+        (batch.base_offset.0, batch.epoch.0, batch.crc).hash(&mut self.0);
+    }
+
+    fn finish(&self) -> String {
+        format!("{:016x}", self.0.finish())
+    }
+}
+
+/// Checks that a backup is complete and fits `spec`. With `reads_all`, also validates its batches
+/// and returns their hash. A first restore leaves that to its copy, so that it reads the file once.
+fn check_backup(
+    path: &Path,
+    spec: Option<&StateMachineSpec>,
+    reads_all: bool,
+) -> Result<Option<String>, Box<dyn Error>> {
+    File::open(path)?;
+    let info = open_backup(path)?;
     if let Some(state) = derived_state_in_snapshot(path, info.id.offset)? {
         StateMachineSpec::check_log_compatibility(spec, &state)?;
     }
-    let mut hasher = DefaultHasher::new();
-    let mut buffer = vec![0; 1 << 20];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(format!("{:016x}", hasher.finish())),
-            count => hasher.write(&buffer[..count]),
-        }
+    if !reads_all {
+        return Ok(None);
     }
+    let mut hash = BackupHash::default();
+    inspect_snapshot(path, &mut |batch| hash.add(&batch))?;
+    Ok(Some(hash.finish()))
 }
 
 fn unusable_backup_error(backup: &Path, cause: &dyn Error) -> ServerError {

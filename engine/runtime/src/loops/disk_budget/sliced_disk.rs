@@ -55,6 +55,10 @@ impl Disk for ThrottledDisk {
         FileDisk.exchange(one, other)
     }
 
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        FileDisk.hard_link(from, to)
+    }
+
     fn free_bytes(&self, dir: &Path) -> Option<u64> {
         FileDisk.free_bytes(dir)
     }
