@@ -37,6 +37,7 @@ mod transfer;
 mod voters;
 
 pub use error::{CliError, RecoverError};
+pub(crate) use output::shell_word;
 
 use crate::dev::VoterLogging;
 use crate::host::signals;

@@ -25,6 +25,7 @@ mod table;
 mod topic;
 mod voter;
 
+use crate::cli::shell_word;
 pub use default_servers::default_servers;
 use layout::{QuorumLayout, VoterSpec};
 use quorate_config::format::FormatError;
@@ -115,7 +116,10 @@ pub enum DevError {
         reason: &'static str,
     },
     /// The command needs an existing quorum, but the directory contains none.
-    #[error("{0} contains no quorum yet. To create one, run: quorate dev --dir {0}", dir.display())]
+    #[error(
+        "{0} contains no quorum yet. To create one, run: quorate dev --dir {0}",
+        shell_word(dir)
+    )]
     NothingThere {
         /// The directory given with `--dir`.
         dir: PathBuf,
@@ -133,7 +137,7 @@ pub enum DevError {
     /// The voters cannot be changed because the quorum is not running.
     #[error(
         "the voters in {0} are not running. Start them first: quorate dev --dir {0}",
-        dir.display()
+        shell_word(dir)
     )]
     NotRunning {
         /// The quorum's directory.

@@ -12,7 +12,8 @@ use crate::manifest::Manifest;
 use crate::moment::{BAD_FILE_ADVICE, Moment, select};
 use crate::time::{format_time, now_ms};
 use quorate_format::{
-    BatchError, BatchHeader, Cleanup, KeyedRecord, StateMachineBatch, StateMachineRecord, batches,
+    BatchError, BatchHeader, BatchRecordFilter, Cleanup, KeyedRecord, StateMachineBatch,
+    StateMachineRecord, batches,
 };
 use quorate_storage::{Backup, BackupMetadata, SupersededRecords};
 use quorate_types::{Epoch, Offset};
@@ -26,7 +27,8 @@ pub struct RestorePlan<'a> {
     pub(crate) runs: &'a [Manifest],
     /// The runs of other chains that have the moment too, in case a file of `runs` is damaged.
     fallbacks: Vec<&'a [Manifest]>,
-    /// The offset below which the backup has all records. It has none from there on.
+    /// The offset below which the backup has all records. It has none from there on. A plan ends
+    /// between two batches, but the caller may raise this to an offset within the next batch.
     pub end_offset: i64,
     /// The metadata of the last run that the moment includes, or else that of the base.
     pub metadata: BackupMetadata,
@@ -200,6 +202,7 @@ impl<'a> RestorePlan<'a> {
             };
             // The settings and the users stay those of this plan.
             let mut other = self.catalog.plan_runs(runs, self.end_offset)?;
+            other.end_offset = self.end_offset;
             other.metadata = BackupMetadata {
                 state_image: other.metadata.state_image,
                 first_readable_offset: other.metadata.first_readable_offset,
@@ -275,7 +278,7 @@ impl<'a> RestorePlan<'a> {
             Some(_) => 0,
             None => self.metadata.first_readable_offset.0,
         };
-        let offsets = start + 1..=self.end_offset;
+        let (offsets, end) = (start + 1..=self.end_offset, Offset(self.end_offset));
         let is_needed = |run: &&Manifest| run.batch_bytes > 0 && start < run.end_offset;
         let (mut wants_more, mut next_offset) = (true, Offset(0));
         let runs = Vec::from_iter(self.runs.iter().filter(is_needed).cloned());
@@ -283,7 +286,7 @@ impl<'a> RestorePlan<'a> {
             .iter()
             .zip(StoredFile::open_each(&self.catalog.root, &runs))
         {
-            file?.for_each_batch(|header, batch| {
+            let mut visit_if_wanted = |header: &BatchHeader, batch: &[u8]| {
                 let is_state = StateMachineBatch::decode(batch).is_some();
                 if !wants_more || !is_state && !offsets.contains(&header.end_offset().0) {
                     return Ok(());
@@ -298,6 +301,19 @@ impl<'a> RestorePlan<'a> {
                 }
                 wants_more = visit(header, batch)?;
                 Ok(())
+            };
+            file?.for_each_batch(|header, batch| {
+                if header.is_control() || end <= header.base_offset || header.end_offset() <= end {
+                    return visit_if_wanted(header, batch);
+                }
+                let malformed = |error| malformed_batch_error(header, &error);
+                let kept =
+                    (BatchRecordFilter::default().truncate(batch, end)).map_err(malformed)?;
+                for part in batches(&kept) {
+                    let (header, range) = part.map_err(malformed)?;
+                    visit_if_wanted(&header, &kept[range])?;
+                }
+                Ok(())
             })?;
             if !wants_more {
                 break;
@@ -310,7 +326,7 @@ impl<'a> RestorePlan<'a> {
 fn malformed_batch_error(header: &BatchHeader, error: &BatchError) -> ArchiveError {
     let offset = header.base_offset;
     ArchiveError::Refused(format!(
-        "the archived batch at offset {offset} cannot be compacted: {error}. Choose a moment \
+        "the archived batch at offset {offset} cannot be read: {error}. Choose a moment \
          before it with --before-offset"
     ))
 }

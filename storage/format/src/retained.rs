@@ -2,7 +2,7 @@
 //! producer fields.
 
 use crate::batch::{
-    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec,
+    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, batches,
 };
 use crate::compress::compress;
 use crate::compressed::Decompressor;
@@ -128,6 +128,24 @@ impl BatchRecordFilter {
             &mut out,
         )?;
         Ok(Some(out.into()))
+    }
+
+    /// Returns the batch without its records and offsets from `end` on, which must lie within the
+    /// batch. Like that of [`Self::retain`], the result can be several batches, or none.
+    ///
+    /// # Errors
+    /// Fails if a record is malformed.
+    pub fn truncate(&mut self, batch: &[u8], end: Offset) -> Result<Vec<u8>, BatchError> {
+        let header = BatchHeader::parse(batch)?;
+        let kept = self.retain(&header, batch, |record| record.offset < end)?;
+        let mut kept = kept.map(Cow::into_owned).unwrap_or_default();
+        if let Some((last, range)) = batches(&kept).last().transpose()? {
+            let delta = i32::try_from(end.0 - 1 - last.base_offset.0).expect("an offset delta");
+            let batch = &mut kept[range];
+            batch[23..27].copy_from_slice(&delta.to_be_bytes());
+            update_length_count_and_crc(batch, last.count);
+        }
+        Ok(kept)
     }
 }
 
@@ -431,7 +449,7 @@ mod tests {
         let kept = retainer.retain(&header, &batch, |record| record.offset != Offset(42));
         let kept = kept.unwrap().unwrap();
         let mut found = Vec::new();
-        for (header, range) in crate::batches(&kept).map(Result::unwrap) {
+        for (header, range) in batches(&kept).map(Result::unwrap) {
             let mut offsets = Vec::new();
             let see = |record: KeyedRecord<'_>| offsets.push(record.offset.0);
             retainer

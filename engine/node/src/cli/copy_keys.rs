@@ -1,57 +1,101 @@
 //! `quorate copy-keys`, which brings back deleted or overwritten keys from a scratch quorum.
 //!
-//! Each write has the condition that its key is still as the command has listed it, so a key that
-//! somebody changes meanwhile stays.
+//! This module chooses the keys, and `write` stores them. Each write has the condition that its key
+//! is still as the command has listed it, so a key that somebody changes meanwhile stays.
 
-use super::archive::served_end_offset;
+mod write;
+
+use super::archive::ServedMoment;
 use super::args::{BootstrapAddresses, CopyKeysArgs};
 use super::connect::{client_options, connect, run_client_command};
 use super::error::{CliError, Failure};
-use super::output::{Output, escape_control_chars, ignore_broken_pipe};
-use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError, Write};
-use quorate_format::TTL_HEADER;
+use super::output::{escape_control_chars, ignore_broken_pipe, shell_word};
+use quorate_client::internal::{BatchSource, BatchStream};
+use quorate_client::{Client, ClientBuilder, Condition, Entry};
+use quorate_format::{BatchRecordFilter, TTL_HEADER};
 use quorate_raft::Offset;
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::io::{Write as _, stderr};
 use std::os::unix::ffi::OsStrExt;
 
-/// The size up to which keys share a write. A read by key loads the key's whole batch.
-const WRITE_BYTES_MAX: usize = 16 << 10;
+/// The size of a response with the source's records. More would be wasted between distant keys.
+const RESPONSE_BYTES_MAX: i32 = 16 << 10;
 
 pub(super) fn run(args: &CopyKeysArgs) -> Result<(), Failure> {
     let BootstrapAddresses(bootstrap) = &args.quorum.bootstrap_servers()?;
     let security = args.from_config.as_deref().map(ClientSecurity::from_file);
     let security = security.transpose()?.unwrap_or_default();
-    let servers = Vec::from_iter(args.from.0.iter().map(ToString::to_string)).join(",");
     run_client_command(async |search| {
-        let source = ClientBuilder::new(servers).security(security);
+        let source = ClientBuilder::new(join_addresses(&args.from)).security(security);
         let mut source = source.options(client_options("")).connect().await?;
-        if let Some(offsets) = &args.undo_puts {
-            let served_end = served_end_offset(&source.describe_cluster().await?);
-            if let Err(refusal) = check_source_reaches(*offsets.start(), served_end) {
-                return Ok(Err(refusal));
-            }
-        }
         let options = client_options(&args.quorum.topic);
-        let target = connect(bootstrap, ListenerKind::Client, options, search).await?;
-        Ok(copy_keys(args, &source, &target).await)
+        let mut target = connect(bootstrap, ListenerKind::Client, options, search).await?;
+        Ok(copy_keys(args, &mut source, &mut target).await)
     })?
 }
 
-/// Refuses a source that may lack writes before the first wrong put. Its values could be older than
-/// those that the puts have replaced.
-fn check_source_reaches(first_put: Offset, served_end: Option<Offset>) -> Result<(), Failure> {
-    let fault = match served_end {
-        Some(end) if end >= first_put => return Ok(()),
-        Some(end) => format!("the source ends before offset {end}, so its values may be outdated"),
-        None => "the source is not a scratch quorum of this release".to_owned(),
+fn join_addresses(addresses: &BootstrapAddresses) -> String {
+    Vec::from_iter(addresses.0.iter().map(ToString::to_string)).join(",")
+}
+
+fn wrong_source_error(fault: &str, first_put: Offset) -> Failure {
+    Failure::Refused(format!(
+        "{fault}. For --undo-puts, update the archive of this quorum, and then open it with \
+         --before-offset {first_put}"
+    ))
+}
+
+/// Returns the end of the source's moment, if that has the values which the wrong puts have
+/// replaced. It must reach the first of them, and be a moment of the target or of its predecessor.
+async fn check_source(
+    first_put: Offset,
+    source: &mut Client,
+    target: &mut Client,
+) -> Result<Offset, Failure> {
+    let target = target.describe_cluster().await?;
+    // A restore keeps the offsets of its records, but changes the cluster id.
+    let is_of_target = |moment: &ServedMoment| {
+        moment.cluster_id == target.cluster_id
+            || target.is_restored && moment.successor_ids.contains(&target.cluster_id)
     };
-    Err(Failure::Refused(format!(
-        "{fault}. For --undo-puts, run `quorate archive update`, and then serve the source with \
-         `quorate archive open --before-offset {first_put}`"
-    )))
+    let fault = match ServedMoment::of(&source.describe_cluster().await?) {
+        None => "the source is not a scratch quorum of this release".to_owned(),
+        Some(moment) if !is_of_target(&moment) => format!(
+            "the source is a moment of cluster {}, but the target is cluster {}",
+            moment.cluster_id, target.cluster_id
+        ),
+        Some(ServedMoment { end, .. }) if end < first_put => {
+            format!("the source ends before offset {end}, so its values may be outdated")
+        }
+        Some(moment) => return Ok(moment.end),
+    };
+    Err(wrong_source_error(&fault, first_put))
+}
+
+/// Returns a key that shows that the source and the target have different logs before `end`, as
+/// after a rollback. In one log, a key that has not changed since `end` is the same in both.
+fn find_difference<'a>(source: &[Entry], target: &'a [Entry], end: Offset) -> Option<&'a Entry> {
+    let source = BTreeMap::from_iter(source.iter().map(|entry| (&entry.key, entry)));
+    let mut unchanged = target.iter().filter(|entry| entry.offset < end);
+    unchanged.find(|entry| source.get(&entry.key) != Some(entry))
+}
+
+/// Returns the command that deletes `entry` from the target, unless it has changed again.
+fn delete_command(args: &CopyKeysArgs, entry: &Entry) -> String {
+    let quorum = &args.quorum;
+    let mut words = vec![format!("quorate delete --if-offset {}", entry.offset)];
+    if let Some(servers) = &quorum.bootstrap_server {
+        let servers = shell_word(join_addresses(servers));
+        words.push(format!("--bootstrap-server {servers}"));
+    }
+    if let Some(path) = &quorum.access.command_config {
+        words.push(format!("--command-config={}", shell_word(path)));
+    }
+    words.push(format!("-- {}", shell_word(OsStr::from_bytes(&entry.key))));
+    words.join(" ")
 }
 
 /// An entry of the source, with the condition under which it is written to the target.
@@ -64,11 +108,29 @@ fn print_note(key: &[u8], note: &str) -> Result<(), CliError> {
     ignore_broken_pipe(writeln!(stderr(), "{} {note}", escape_control_chars(key)))
 }
 
-async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Result<(), Failure> {
+async fn copy_keys(
+    args: &CopyKeysArgs,
+    source: &mut Client,
+    target: &mut Client,
+) -> Result<(), Failure> {
+    let first_put = args.undo_puts.as_ref().map(|offsets| *offsets.start());
+    let served_end = match first_put {
+        Some(first_put) => Some(check_source(first_put, source, target).await?),
+        None => None,
+    };
     let prefix = args.prefix.as_bytes();
-    let present = target.list(prefix).await?.entries.into_iter();
-    let mut present = BTreeMap::from_iter(present.map(|entry| (entry.key.clone(), entry)));
+    let present = target.list(prefix).await?.entries;
     let entries = source.list(prefix).await?.entries;
+    if let Some((first_put, end)) = first_put.zip(served_end)
+        && let Some(Entry { key, offset, .. }) = find_difference(&entries, &present, end)
+    {
+        let fault = format!(
+            "the source has another log, because it lacks the put of {} at offset {offset}",
+            escape_control_chars(key)
+        );
+        return Err(wrong_source_error(&fault, first_put));
+    }
+    let mut present = BTreeMap::from_iter(present.into_iter().map(|one| (one.key.clone(), one)));
     let source_count = entries.len();
     let is_wrong_put = |entry: &Entry| {
         (args.undo_puts.as_ref()).is_some_and(|offsets| offsets.contains(&entry.offset))
@@ -97,11 +159,14 @@ async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Res
         copies.push(KeyCopy { entry, condition });
     }
     for created in present.values().filter(|entry| is_wrong_put(entry)) {
-        let note = format!(
-            "stays, because the source lacks it. To remove it, use `quorate delete` with \
-             --if-offset {}",
-            created.offset
-        );
+        let mut note = "stays, because the source lacks it".to_owned();
+        // No argument of a command can have this byte.
+        if !created.key.contains(&0) {
+            note = format!(
+                "{note}. To remove it, run: {}",
+                delete_command(args, created)
+            );
+        }
         print_note(&created.key, &note)?;
     }
     remove_expiring_keys(source, &mut copies).await?;
@@ -119,24 +184,33 @@ async fn copy_keys(args: &CopyKeysArgs, source: &Client, target: &Client) -> Res
         "{} of the source's {source_count} keys with this prefix {state}. {action}",
         copies.len()
     ))?;
-    write_and_print(args, target, &copies).await
+    write::write_and_print(target, &copies, args.dry_run).await
 }
 
 /// Removes the keys with a TTL from `copies`. Nobody would renew such a copy, and without its TTL
-/// it would stay for ever. A listing has no headers, so this reads the source's records.
-async fn remove_expiring_keys(source: &Client, copies: &mut Vec<KeyCopy>) -> Result<(), Failure> {
+/// it would stay for ever. A listing has no headers, so this reads the batches that have the keys.
+async fn remove_expiring_keys(
+    source: &mut Client,
+    copies: &mut Vec<KeyCopy>,
+) -> Result<(), CliError> {
     let mut offsets = BTreeSet::from_iter(copies.iter().map(|copy| copy.entry.offset));
-    let Some((&first, &last)) = offsets.first().zip(offsets.last()) else {
-        return Ok(());
-    };
-    let mut expiring = BTreeSet::new();
-    let mut records = source.records(first).await?.allow_skips();
-    while records.position() <= last
-        && let Some(record) = records.next().await.transpose()?
-    {
-        let has_ttl = record.headers.iter().any(|(name, _)| name == TTL_HEADER);
-        if offsets.remove(&record.offset) && has_ttl {
-            expiring.insert(record.offset);
+    let (mut expiring, mut filter) = (BTreeSet::new(), BatchRecordFilter::default());
+    let mut stream = BatchStream::new(Offset(0), BatchSource::Leader);
+    stream.limit_responses(RESPONSE_BYTES_MAX);
+    while let Some(&next) = offsets.range(stream.position()..).next() {
+        stream.seek(next);
+        stream.fetch_before(source, next + 1).await?;
+        while let Some(batch) = stream.next_batch()? {
+            let offset = batch.header.base_offset;
+            let visited = filter.for_each_record(&batch.header, &batch.bytes, |record| {
+                let has_ttl = record
+                    .headers()
+                    .any(|(name, _)| name == TTL_HEADER.as_bytes());
+                if offsets.remove(&record.offset) && has_ttl {
+                    expiring.insert(record.offset);
+                }
+            });
+            visited.map_err(|source| CliError::Batch { offset, source })?;
         }
     }
     for copy in std::mem::take(copies) {
@@ -147,49 +221,6 @@ async fn remove_expiring_keys(source: &Client, copies: &mut Vec<KeyCopy>) -> Res
             print_note(key, "has just changed in the source, so it is not copied")?;
         } else {
             copies.push(copy);
-        }
-    }
-    Ok(())
-}
-
-async fn write_and_print(
-    args: &CopyKeysArgs,
-    target: &Client,
-    mut rest: &[KeyCopy],
-) -> Result<(), Failure> {
-    let mut out = Output::new();
-    while !rest.is_empty() {
-        let mut bytes = 0;
-        let fits = |copy: &&KeyCopy| {
-            bytes += copy.entry.key.len() + copy.entry.value.len();
-            bytes <= WRITE_BYTES_MAX
-        };
-        let count = rest.iter().take_while(fits).count().max(1);
-        let mut copies = Vec::from_iter(&rest[..count]);
-        rest = &rest[count..];
-        if !args.dry_run {
-            write_unchanged_keys(target, &mut copies).await?;
-        }
-        for copy in copies {
-            ignore_broken_pipe(out.write_bytes_line(&[&copy.entry.key]))?;
-        }
-        ignore_broken_pipe(out.flush())?;
-    }
-    Ok(())
-}
-
-/// Stores `copies`, and removes those from them whose keys somebody else has changed meanwhile.
-async fn write_unchanged_keys(target: &Client, copies: &mut Vec<&KeyCopy>) -> Result<(), Failure> {
-    while !copies.is_empty() {
-        let put = |copy: &&KeyCopy| {
-            Write::put(&copy.entry.key, &copy.entry.value).only_if(copy.condition.clone())
-        };
-        match target.write(&Vec::from_iter(copies.iter().map(put))).await {
-            Err(KeyError::ConditionFailed(failed)) => {
-                let changed = copies.remove(failed.record as usize);
-                print_note(&changed.entry.key, "has just changed, so it stays")?;
-            }
-            written => return Ok(written.map(drop)?),
         }
     }
     Ok(())

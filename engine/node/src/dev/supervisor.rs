@@ -13,6 +13,7 @@ use super::status::{self, QuorumStatus, SharedVoterAddresses, SupervisorEvent};
 use super::table::{self, ProcessExit, VoterRow, describe_node};
 use super::voter::{VoterProcess, describe_exit_status};
 use super::{DevError, DevOptions, VoterLogging, secure};
+use crate::cli::shell_word;
 use quorate_format::wall_clock::unix_ms;
 use quorate_raft::{Epoch, NodeId};
 use quorate_storage::OnlyForTrials;
@@ -171,7 +172,7 @@ impl Supervisor {
         }
         if let Some(path) = self.client_config_path() {
             let lines = fs::read_to_string(&path).map_err(DevError::io("read", &path))?;
-            let path = path.display();
+            let path = shell_word(path);
             self.print_line(&format!(
                 "clients need these settings (--command-config {path}):\n{lines}"
             ))?;
@@ -366,7 +367,7 @@ impl Supervisor {
         let message = format!(
             "{} has stopped ({reason}). To start it again:\nquorate dev --dir {} --only {id}",
             describe_node(id, self.status.as_ref()),
-            self.dir.display()
+            shell_word(&self.dir)
         );
         let exited_at_ms = unix_ms();
         self.table_rows[at].exit = Some(ProcessExit {

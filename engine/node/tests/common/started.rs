@@ -148,6 +148,11 @@ impl Started {
         or_panic(self.cluster.pause(id.into()));
     }
 
+    /// Returns the process id of a running node.
+    pub fn pid(&self, id: u16) -> u32 {
+        self.cluster.process(id.into()).expect("it runs")
+    }
+
     pub fn signal(&self, id: u16, signal: Signal) {
         or_panic(self.cluster.signal(id.into(), signal));
     }

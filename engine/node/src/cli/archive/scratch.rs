@@ -8,16 +8,18 @@ use super::moment::{plan_moment, read_catalog};
 use super::users::omits_users;
 use crate::cli::args::MomentArgs;
 use crate::cli::error::{CliError, Failure};
-use crate::cli::output::Output;
+use crate::cli::output::{Output, shell_word};
 use crate::dev::certs::Authority;
 use crate::host::{run_node, signals};
-use quorate_archive::RestorePlan;
+use quorate_archive::{Catalog, RestorePlan};
+use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::sources::Sources;
-use quorate_format::Cleanup;
 use quorate_format::wall_clock::unix_ms;
+use quorate_format::{Cleanup, LoggedVoters};
 use quorate_raft::Offset;
-use quorate_runtime::start::restore::restore_if_needed;
+use quorate_runtime::start::directory::format_if_empty;
 use quorate_runtime::start::server::Purpose;
+use quorate_storage::turn_backup_into_log;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use serde_json::json;
 use std::fs::{self, Permissions};
@@ -29,13 +31,56 @@ use std::path::{Path, PathBuf};
 const SOURCE_NAME: &str = "the scratch quorum";
 /// A node warns of a certificate that has less than 30 days left.
 const CERTIFICATE_DAYS: u64 = 90;
-/// The voter's rack is this text and the end of its moment, which the restored log does not show.
+/// The size of a segment, which the node fills with zeros. Only groups write to this log.
+const SEGMENT_BYTES: &str = "8388608";
 const RACK_PREFIX: &str = "moment-before-";
+/// The number of later clusters whose ids fit into a rack.
+const SUCCESSORS_MAX: usize = 6;
 
-/// Returns the offset before which a scratch quorum's moment lies, or `None` for another quorum.
-pub(in crate::cli) fn served_end_offset(cluster: &DescribeClusterResponse) -> Option<Offset> {
-    let rack = cluster.brokers.first()?.rack.as_deref()?;
-    rack.strip_prefix(RACK_PREFIX)?.parse().ok().map(Offset)
+/// The moment that a scratch quorum serves. Its log does not show that, so its voter's rack does.
+pub(in crate::cli) struct ServedMoment {
+    /// The offset before which the quorum has all records.
+    pub(in crate::cli) end: Offset,
+    /// The id of the archived cluster.
+    pub(in crate::cli) cluster_id: String,
+    /// The ids of the clusters that have continued the archive since.
+    pub(in crate::cli) successor_ids: Vec<String>,
+}
+
+impl ServedMoment {
+    fn new(catalog: &Catalog, plan: &RestorePlan) -> Self {
+        let run = plan.last_run();
+        let mut ids = Vec::from_iter(
+            catalog
+                .runs_since(run.chain)
+                .rev()
+                .map(|run| &run.cluster_id),
+        );
+        ids.dedup();
+        let others = ids.into_iter().filter(|id| **id != run.cluster_id);
+        Self {
+            end: Offset(plan.end_offset),
+            cluster_id: run.cluster_id.clone(),
+            successor_ids: others.take(SUCCESSORS_MAX).cloned().collect(),
+        }
+    }
+
+    fn to_rack(&self) -> String {
+        let ids = [std::slice::from_ref(&self.cluster_id), &self.successor_ids].concat();
+        format!("{RACK_PREFIX}{}-of-{}", self.end, ids.join("+"))
+    }
+
+    /// Returns the moment of a scratch quorum, or `None` for another quorum.
+    pub(in crate::cli) fn of(cluster: &DescribeClusterResponse) -> Option<Self> {
+        let rack = cluster.brokers.first()?.rack.as_deref()?;
+        let (end, ids) = rack.strip_prefix(RACK_PREFIX)?.split_once("-of-")?;
+        let mut ids = ids.split('+').map(str::to_owned);
+        Some(Self {
+            end: Offset(end.parse().ok()?),
+            cluster_id: ids.next()?,
+            successor_ids: ids.collect(),
+        })
+    }
 }
 
 pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
@@ -53,11 +98,22 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         .use_newest_users(&mut plan, None, omits_users)
         .is_err();
     is_secured |= remove_access_control(&mut plan);
+    let mut policy = plan.metadata.voters.policy.unwrap_or_default();
     // Retention would go on removing the records that the operator has come for.
-    if let Some(policy) = &mut plan.metadata.voters.policy
-        && policy.cleanup == Cleanup::Delete
-    {
+    if policy.cleanup == Cleanup::Delete {
         policy.cleanup = Cleanup::Keep;
+    }
+    // The backup becomes the voter's snapshot, so it must not name the archived quorum.
+    plan.metadata.voters = LoggedVoters::with_only_cleanup_policy(policy);
+    FROM_QUORUM.clone_into(&mut plan.metadata.cluster_id);
+    // Producers batch unrelated writes, so the last good value may share a batch with the mistake.
+    if let Some(end) = args.before_offset.filter(|end| plan.end_offset < end.0) {
+        tracing::warn!(
+            "offset {end} lies within a batch, of which the moment has the earlier records. If \
+             that batch was one atomic write, use --before-offset {} to leave all of it out",
+            plan.end_offset
+        );
+        plan.end_offset = end.0;
     }
     let mut builder = tempfile::Builder::new();
     let private = Permissions::from_mode(0o700);
@@ -72,8 +128,6 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
     let mut settings = Sources::new(SOURCE_NAME, None);
     let listeners = format!("CLIENT://{clients},CONTROLLER://{peers}");
     let data = dir.path().join("data").display().to_string();
-    // The moment ends earlier than requested if that offset is in the middle of a batch.
-    let end = args.before_offset.unwrap_or(Offset(plan.end_offset));
     for (key, value) in [
         ("node.id", "1"),
         ("process.roles", "controller"),
@@ -83,7 +137,9 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         ("controller.quorum.voters", &format!("1@{peers}")),
         ("quorum.founding", "all"),
         ("admin.listener", "none"),
-        ("broker.rack", &format!("{RACK_PREFIX}{end}")),
+        ("broker.rack", &ServedMoment::new(&catalog, &plan).to_rack()),
+        ("metadata.log.segment.bytes", SEGMENT_BYTES),
+        ("internal.quorum.new.addresses", "true"),
         ("internal.quorum.scratch", "true"),
         ("log.dirs.any.file.system", "true"),
     ] {
@@ -92,8 +148,8 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
     let client_config = is_secured.then(|| require_certificate(dir.path(), &mut settings));
     let client_config = client_config.transpose()?;
     let (config, _) = settings.read().map_err(Failure::Refused)?;
-    restore_if_needed(&config, Some(&backup)).map_err(CliError::from)?;
-    fs::remove_file(&backup)?;
+    format_if_empty(&config, None)?;
+    turn_backup_into_log(&backup, &config.topic_dir(), &[config.node_id])?;
     print_address(&plan, clients, client_config.as_deref(), as_json)?;
     signals::stop_on_hangup();
     Ok(run_node(config, Purpose::Start)?)
@@ -149,14 +205,18 @@ fn print_address(
         }))?;
         return out.flush();
     }
-    let flag = |name| config.map_or(String::new(), |path| format!(" {name} {}", path.display()));
+    let flag = |name| {
+        config.map_or(String::new(), |path| {
+            format!(" {name} {}", shell_word(path))
+        })
+    };
     let (to_read, to_copy) = (flag("--command-config"), flag("--from-config"));
     out.write_line(format!("serving {}. Stop it with Ctrl-C", plan.describe()))?;
     out.write_line(format!(
         "  quorate list --bootstrap-server {address}{to_read}"
     ))?;
     out.write_line(format!(
-        "  quorate copy-keys PREFIX --from {address}{to_copy}"
+        "  quorate copy-keys '' --from {address}{to_copy} --dry-run"
     ))?;
     out.flush()
 }

@@ -3,9 +3,12 @@
 use super::users::voter_with_users;
 use super::{Archive, copy_tree, single_voter};
 use crate::common::keys::{client_of, set_policy};
-use crate::common::{QUORATE, Started, TestResult, WAIT_TIMEOUT, fixed_voter, quorate, run, s};
-use quorate_client::Client;
-use quorate_format::{BatchBuilder, NewRecord, TTL_HEADER};
+use crate::common::{
+    CommandResult, QUORATE, Started, TestResult, WAIT_TIMEOUT, fixed_voter, quorate, run, s,
+};
+use crate::quorum::restoring_at_start::wipe;
+use quorate_client::{Client, Write};
+use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, Codec, NewRecord, TTL_HEADER, compress_batch};
 use quorate_raft::{Epoch, Offset};
 use quorate_testbed::Process;
 use rustix::process::Signal;
@@ -15,7 +18,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 /// Starts a scratch quorum, and returns it with its description.
-fn open(archive: &Archive, flags: &[&str]) -> TestResult<(Process, Value)> {
+pub(super) fn open(archive: &Archive, flags: &[&str]) -> TestResult<(Process, Value)> {
     // The tests themselves may run under `nohup`.
     let mut command = Command::new("env");
     command.args(["--default-signal=HUP", QUORATE]);
@@ -29,7 +32,7 @@ fn open(archive: &Archive, flags: &[&str]) -> TestResult<(Process, Value)> {
     Ok((process, serde_json::from_str(&line)?))
 }
 
-fn cluster_id(nodes: &Started) -> String {
+pub(super) fn cluster_id(nodes: &Started) -> String {
     let archive = Archive::new();
     archive.update_from(nodes, &[]);
     let id = &archive.chains()[0]["cluster_id"];
@@ -98,6 +101,134 @@ fn wrong_puts_are_undone_unless_their_keys_have_changed_again() -> TestResult {
     let values = ["a", "b", "c", "new"].map(|key| nodes.get(&format!("jobs/{key}")));
     assert_eq!(values, ["old", "repaired", "old", "wrong"]);
     assert!(!nodes.run_client(&["get", "jobs/gone"]).status.success());
+    Ok(())
+}
+
+/// Follows the manual's steps to undo the put at `offset`, with more `flags` for the moment.
+fn undo_put(
+    nodes: &Started,
+    archive: &Archive,
+    offset: &str,
+    flags: &[&str],
+) -> TestResult<CommandResult> {
+    let (_scratch, opened) = open(archive, &[&["--before-offset", offset], flags].concat())?;
+    let from = opened["bootstrap_server"].as_str().expect("an address");
+    Ok(nodes.run_client(&["copy-keys", "", "--from", from, "--undo-puts", offset]))
+}
+
+#[test]
+fn undo_refuses_the_moment_of_another_cluster_but_not_that_of_a_predecessor() -> TestResult {
+    let (mut nodes, archive) = (single_voter()?, Archive::new());
+    let (staging, foreign) = (single_voter()?, Archive::new());
+    for _ in 0..10 {
+        staging.put("key", "staging");
+    }
+    foreign.update_from(&staging, &[]);
+    let wrong = nodes.until_done(&["put", "key", "wrong"]);
+    let refused = undo_put(&nodes, &foreign, wrong.trim(), &[])?;
+    assert!(refused.stderr.contains("target is cluster"), "{refused:?}");
+    assert_eq!(nodes.get("key"), "wrong");
+
+    archive.update_from(&nodes, &[]);
+    archive.restore(&[]).expect_success();
+    wipe(&mut nodes, &[1]);
+    nodes.start_new(1, &["--from", &archive.backup]);
+    archive.update_from(&nodes, &[]);
+    undo_put(&nodes, &archive, wrong.trim(), &["--chain=1"])?.expect_success();
+    assert_eq!(nodes.get("key"), "first");
+    Ok(())
+}
+
+#[test]
+fn undo_refuses_a_moment_that_a_rollback_has_undone() -> TestResult {
+    let (mut nodes, archive) = (single_voter()?, Archive::new());
+    let volume = archive.scratch.path().join("volume");
+    nodes.stop(1);
+    copy_tree(&nodes.dir(1), &volume)?;
+    nodes.start(1);
+    for _ in 0..10 {
+        nodes.put("key", "undone");
+    }
+    archive.update_from(&nodes, &[]);
+    wipe(&mut nodes, &[1]);
+    fs::rename(volume, nodes.dir(1))?;
+    nodes.start(1);
+    nodes.put("other", "");
+    let wrong = nodes.until_done(&["put", "key", "wrong"]);
+    let refused = undo_put(&nodes, &archive, wrong.trim(), &[])?;
+    assert!(refused.stderr.contains("has another log"), "{refused:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_gives_the_value_that_shares_a_batch_with_the_wrong_put() -> TestResult {
+    for policy in ["keep", "compact"] {
+        let (nodes, archive) = (single_voter()?, Archive::new());
+        nodes.until_done(&[
+            "quorum",
+            "policy",
+            &format!("--set=cleanup.policy={policy}"),
+        ]);
+        archive.update_from(&nodes, &[]);
+        let client = quorate_client::connect(nodes.client(1)).await?;
+        let writes = [("key", "today"), ("key", "typo"), ("last", "")];
+        let first = client
+            .write(&writes.map(|(key, value)| Write::put(key, value)))
+            .await?;
+        archive.update_from(&nodes, &[]);
+        undo_put(&nodes, &archive, &(first + 1).to_string(), &[])?.expect_success();
+        assert_eq!(nodes.get("key"), "today");
+    }
+    Ok(())
+}
+
+#[test]
+fn printed_command_deletes_the_key_that_a_wrong_put_has_created() -> TestResult {
+    const KEY: &str = "-it's a $KEY";
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    let server = format!("--bootstrap-server={}", nodes.client(1));
+    let wrong = quorate(&["put", &server, "--", KEY, ""], "", WAIT_TIMEOUT).expect_success();
+    archive.update_from(&nodes, &[]);
+    let advice = undo_put(&nodes, &archive, wrong.trim(), &[])?.stderr;
+    let (_, command) = advice.split_once("run: quorate").expect("a command");
+    let mut shell = Command::new("sh");
+    let words = command.lines().next().expect("a line");
+    shell.args(["-c", &format!("\"$0\"{words}"), QUORATE]);
+    run(shell, "", WAIT_TIMEOUT).expect_success();
+    assert_eq!(nodes.until_done(&["list", "", "--keys-only"]), "key\n");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn largest_keys_and_values_that_a_producer_can_store_are_copied() -> TestResult {
+    let (source, target) = (single_voter()?, single_voter()?);
+    let client = quorate_client::connect(source.client(1)).await?;
+    let batch_of = |key: &[u8], value: &[u8]| {
+        let mut batch = BatchBuilder::produced();
+        batch.push(NewRecord {
+            key: Some(key),
+            ..NewRecord::value(0, value)
+        });
+        batch.build()
+    };
+    let mut random = vec![0; BATCH_BYTES_MAX];
+    fastrand::Rng::with_seed(1).fill(&mut random);
+    let overhead = batch_of(b"jobs/full", &random).len() - random.len();
+    let packed = batch_of(b"jobs/packed", &vec![b'x'; BATCH_BYTES_MAX + 1000]);
+    for batch in [
+        batch_of(b"jobs/full", &random[overhead..]),
+        batch_of(format!("jobs/{}", "k".repeat(40_000)).as_bytes(), b"long"),
+        compress_batch(&packed, Codec::Lz4).expect("a smaller batch"),
+        batch_of(b"jobs/z", b"small"),
+    ] {
+        client.append(batch.into()).await?;
+    }
+    let copied = target.run_client(&["copy-keys", "jobs/", "--from", &source.client(1)]);
+    assert!(copied.status.success(), "{}", copied.stderr);
+    let copy = quorate_client::connect(target.client(1)).await?;
+    let [old, new] = [client.list("jobs/").await?, copy.list("jobs/").await?]
+        .map(|all| Vec::from_iter(all.entries.into_iter().map(|one| (one.key, one.value))));
+    assert!(old.len() == 4 && old == new, "{} keys", new.len());
     Ok(())
 }
 
