@@ -535,6 +535,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateArchiveDamaged",instance="bad"}', value: 1}
 
+  - name: QuorateArchiveLacksUsers
+    interval: 1m
+    input_series:
+      - {series: 'quorate_archive_lacks_users{instance="bad"}', values: 1x60}
+      - {series: 'quorate_archive_lacks_users{instance="good"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateArchiveLacksUsers",instance="bad"}', value: 1}
+
   - name: QuorateArchiveStopped
     interval: 1m
     input_series:

@@ -25,7 +25,7 @@ pub use connection::{ConnectionSecurity, Verdict};
 pub use guard::{Gate, Guard};
 pub use logged::backups::{
     BackupAccessSummary, access_tables_for_backup, backup_access_control_flags,
-    describe_added_access,
+    describe_added_access, has_users_or_acls,
 };
 pub use logged::changes::PlannedAccessChange;
 pub use logged::promotion::NodeAuthSource;

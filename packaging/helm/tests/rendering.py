@@ -282,6 +282,42 @@ class QuorateChart(unittest.TestCase):
         self.assertEqual(voter["args"][-3:], ["--from-archive=s3://a/b", f"--time={TIME}", "--chain=1"])
         self.assertEqual(voter["envFrom"], [{"secretRef": {"name": "keys", "optional": True}}])
 
+    def test_restored_copy_knows_its_own_archive(self) -> None:
+        restore = f"restore: {{time: {TIME}, from: 's3://a/original'}}"
+        voter = container(render(self.chart, "archive: {enabled: true, bucket: 's3://a/b'}", restore))
+        prefix = "QUORATE" if self.chart == CHARTS[0] else "ETCD"
+        self.assertEqual(voter["env"][1:], [{"name": f"{prefix}_OWN_ARCHIVE", "value": "s3://a/b"}])
+        self.assertEqual(container(render(self.chart, restore))["env"][1:], [])
+
+    def test_incomplete_backup_raises_an_alert_for_a_day_but_another_failure_does_not(self) -> None:
+        objects = render(self.chart, ALL_OBJECTS)
+        job = objects["CronJob", "db-archive"]["spec"]["jobTemplate"]["spec"]
+        self.assertEqual(job["podFailurePolicy"]["rules"][0]["onExitCodes"]["values"], [8, 9])
+        labels = 'namespace="prod",job_name="db-archive-1"'
+
+        def case(reasons: dict[str, str], counts: dict[str, int]) -> dict[str, Any]:
+            series = {f'kube_job_status_failed{{{labels},reason="{one}"}}': text for one, text in reasons.items()}
+            series[f"kube_job_status_start_time{{{labels}}}"] = "0x9"
+            firing = 'count(ALERTS{alertname="QuorateArchiveJobIncomplete",alertstate="firing"}) or vector(0)'
+            return {
+                "interval": "1m",
+                "input_series": [{"series": name, "values": values} for name, values in series.items()],
+                "promql_expr_test": [
+                    {"expr": firing, "eval_time": time, "exp_samples": [{"labels": "{}", "value": count}]}
+                    for time, count in counts.items()
+                ],
+            }
+
+        tests = [
+            case({"": "0 1 1 stale", "Evicted": "_ 0 0 stale"}, {"10m": 1, "23h": 1, "25h": 0}),
+            case({"": "0 1 stale", "BackoffLimitExceeded": "_ _ 1 stale"}, {"4m": 0, "10m": 0}),
+            case({"": "0x9"}, {"10m": 0}),
+        ]
+        with tempfile.TemporaryDirectory() as scratch:
+            Path(scratch, "rules").write_text(json.dumps(objects["PrometheusRule", "db-archive"]["spec"]))
+            Path(scratch, "tests").write_text(json.dumps({"rule_files": ["rules"], "tests": tests}))
+            subprocess.run(["promtool", "test", "rules", "tests"], cwd=scratch, check=True, stdout=subprocess.DEVNULL)
+
     def test_every_mount_has_a_volume(self) -> None:
         extra = "{extraVolumes: [{name: ca, emptyDir: {}}], extraVolumeMounts: [{name: ca, mountPath: /ca}]}"
         for secrets in "", "secretName: files", self.certificate_values:

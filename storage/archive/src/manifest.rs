@@ -62,6 +62,10 @@ pub struct Manifest {
     pub cluster_id: String,
     /// The history id of the log, or 0 if its release has none.
     pub history_id: u64,
+    /// The hash of the backup from which the log was restored, or 0 if there is none or the leader
+    /// does not report it.
+    #[serde(default)]
+    pub restore_origin_id: u64,
     /// The peer addresses of the voters.
     pub voter_addresses: Vec<String>,
     /// The client addresses of the nodes, if the run has used a client listener.
@@ -146,6 +150,12 @@ impl Manifest {
     #[must_use]
     pub fn leaves_gap_after(&self, previous: &Self) -> bool {
         self.timeline != previous.timeline || previous.end_offset < self.start_offset
+    }
+
+    /// Returns whether this run and `other` are of one log, with no restore or recovery in between.
+    #[must_use]
+    pub fn has_history_of(&self, other: &Self) -> bool {
+        (&self.cluster_id, self.history_id) == (&other.cluster_id, other.history_id)
     }
 
     /// Returns the size of the batches and the metadata.

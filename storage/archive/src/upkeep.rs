@@ -53,12 +53,15 @@ pub struct Upkeep {
     pub(crate) keep_ms: Option<i64>,
     /// When the runs began to have a very short `--keep`, by the steady clock.
     pub(crate) short_keep_since_ms: Option<i64>,
-    /// When a run last left a gap, in milliseconds since the Unix epoch, or 0.
+    /// When a run last left a gap that no deliberate restore explains, in milliseconds since the
+    /// Unix epoch, or 0.
     pub gap_ms: i64,
     /// When a run last found damage, in milliseconds since the Unix epoch, or 0.
     pub damage_ms: i64,
     /// Whether this run has the users. A loss is handed on to later chains too.
     pub users: UserCoverage,
+    /// Whether this run lacks the quorum's users or ACLs, and the operator has not accepted that.
+    pub lacks_users: bool,
     /// Where the next run continues the check, unless it begins again at the newest file.
     pub(crate) next_check: Option<CheckPosition>,
 }

@@ -178,11 +178,16 @@ impl ArchiveWriter {
             run.previous = Some(previous.link());
             run.upkeep = Upkeep {
                 users: run.upkeep.users,
+                lacks_users: run.upkeep.lacks_users,
+                gap_ms: match run.upkeep.gap_ms {
+                    0 => previous.upkeep.gap_ms,
+                    own_ms => own_ms,
+                },
                 ..previous.upkeep.clone()
             };
             run.upkeep.advance(previous.ended_ms, run.ended_ms);
             run.upkeep.next_check = None;
-            if run.leaves_gap_after(previous) {
+            if run.leaves_gap_after(previous) && run.has_history_of(previous) {
                 run.upkeep.gap_ms = run.ended_ms;
             }
         }
@@ -206,12 +211,23 @@ impl ArchiveWriter {
     ) -> Result<Manifest, ArchiveError> {
         let newest = chain_directories(&self.root)?.pop();
         run.archive_id = (newest.as_deref().and_then(archive_id_of)).unwrap_or(run.ended_ms);
-        run.chain = newest.and_then(|name| leading_number(&name)).unwrap_or(0) + 1;
+        run.chain = newest.as_deref().and_then(leading_number).unwrap_or(0) + 1;
         if run.timeline == 0 {
             run.timeline = run.chain;
         }
         self.succeed(&mut run, head.map(|head| &head.manifest));
-        if head.map_or(self.lost_file.is_some(), |head| head.chain.is_err()) {
+        let is_damaged = match (head, newest) {
+            (Some(head), _) => head.chain.is_err(),
+            // No manifest can be read, so each file is a bad one.
+            (None, Some(chain)) if self.lost_file.is_none() => {
+                match file_directories(&self.root, &chain)?.first() {
+                    Some(directory) => !files(&self.root, directory)?.is_empty(),
+                    None => false,
+                }
+            }
+            (None, _) => self.lost_file.is_some(),
+        };
+        if is_damaged {
             run.upkeep.damage_ms = run.ended_ms;
         }
         let metadata = metadata.encode();

@@ -4,6 +4,7 @@ use super::extract::{ExtractArgs, extract};
 use super::restore::read_backup;
 use crate::start::flags::Flags;
 use clap::{Args, FromArgMatches};
+use quorate_archive::ChainCheck;
 use quorate_engine::internal::BackupWriter;
 use std::error::Error;
 use std::ffi::OsString;
@@ -37,17 +38,20 @@ pub fn archive_backup_writer(flags: &Flags) -> Result<Option<Arc<BackupWriter>>,
     if flags.get_bool("old-users")? == Some(true) {
         words.push("--old-users".to_owned());
     }
-    let replaceable_cluster = value("replace-cluster");
+    let (own_archive, replaceable) = (value("own-archive"), value("replace-cluster"));
     Ok(Some(Arc::new(move |path: &Path| {
-        write_backup(&archive, &words, replaceable_cluster.as_deref(), path)
-            .map_err(|error| error.to_string())
+        let own_archive = own_archive.as_deref().map(Path::new);
+        let check: ChainCheck<'_> = &|catalog, chain| {
+            catalog.check_not_replaced(chain, own_archive, replaceable.as_deref())
+        };
+        write_backup(&archive, &words, check, path).map_err(|error| error.to_string())
     })))
 }
 
 fn write_backup(
     archive: &str,
     flags: &[String],
-    replaceable_cluster: Option<&str>,
+    check: ChainCheck<'_>,
     path: &Path,
 ) -> Result<(), Box<dyn Error>> {
     let snapshot = path.with_extension("db");
@@ -60,10 +64,7 @@ fn write_backup(
             let first_line = text.lines().next().unwrap_or_default();
             first_line.trim_start_matches("error: ").to_owned()
         })?;
-    extract(
-        &ExtractArgs::from_arg_matches(&matches)?,
-        &|catalog, chain| catalog.check_not_replaced(chain, replaceable_cluster),
-    )?;
+    extract(&ExtractArgs::from_arg_matches(&matches)?, check)?;
     let backup = read_backup(&snapshot, None, true)?;
     fs::remove_file(snapshot)?;
     Ok(backup.write_in_engine_format(path)?)

@@ -13,7 +13,7 @@ mod users;
 mod verify;
 
 pub(super) use metrics::record_failure;
-pub(super) use scratch::served_end_offset;
+pub(super) use scratch::ServedMoment;
 
 use super::args::{ArchiveCommand, MomentArgs, StartArchiveArgs};
 use super::error::Failure;
@@ -27,7 +27,7 @@ use users::{choose_users, describe_users};
 
 pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
     match command {
-        ArchiveCommand::Update(args) => Ok(update::run(args)?),
+        ArchiveCommand::Update(args) => update::run(args),
         ArchiveCommand::Prune { dir, keep, yes } => Ok(prune::run(dir, *keep, *yes)?),
         ArchiveCommand::Verify {
             dir,
@@ -51,8 +51,10 @@ pub(super) fn backup_writer_for_start(args: &StartArchiveArgs) -> Option<Arc<Bac
     let args = args.clone();
     Some(Arc::new(move |file: &Path| {
         let moment = args.moment_args(&archive)?;
-        let check: ChainCheck<'_> =
-            &|catalog, chain| catalog.check_not_replaced(chain, args.replace_cluster.as_deref());
+        let own = (args.own_archive.as_deref()).map(quorate_properties::with_home);
+        let check: ChainCheck<'_> = &|catalog, chain| {
+            catalog.check_not_replaced(chain, own.as_deref(), args.replace_cluster.as_deref())
+        };
         restore(&moment, file, args.old_users, args.users_of_chain, check)
             .map_err(|failure| failure.code_and_message().1)
     }))

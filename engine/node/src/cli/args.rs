@@ -611,6 +611,7 @@ The backup contains the committed records with their offsets, the cluster id and
 quorum keeps serving clients during the backup, and the file appears under its name only when it is
 complete. To restore it into a new quorum, use `quorate start --from FILE`.
 
+The exit code is 8 if the backup is written, but lacks the quorum's users and ACLs.
 --bootstrap-controller works only if the log belongs to an embedded state machine.
 
 Example:
@@ -622,6 +623,9 @@ pub(super) struct SaveArgs {
     /// End the backup before the batch that has this offset, if the log still has that state
     #[arg(long, value_name = "OFFSET", value_parser = keys::parse_offset)]
     pub before_offset: Option<quorate_raft::Offset>,
+    /// Exit with 0 although the backup lacks the quorum's users and ACLs
+    #[arg(long)]
+    pub without_users: bool,
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Show progress on standard error even if it is not a terminal

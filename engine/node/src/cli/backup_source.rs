@@ -17,7 +17,7 @@ use quorate_format::{
     VoterListener,
 };
 use quorate_raft::{Endpoint, Epoch, ErrorCode, Offset, ReplicaKey};
-use quorate_security::{access_tables_for_backup, backup_access_control_flags};
+use quorate_security::{access_tables_for_backup, backup_access_control_flags, has_users_or_acls};
 use quorate_storage::{BackupMetadata, DerivedState, GroupOffsets, ProducerLimits};
 use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, LogEpoch};
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
@@ -25,11 +25,17 @@ use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use std::sync::Arc;
 
+/// The state machine of `quorate-etcd`, whose users are part of its state.
+const ETCD_MACHINE_NAME: &str = "etcd";
+
 /// A quorum as it was when a backup began.
 pub(super) struct BackupSource {
     pub(super) metadata: BackupMetadata,
     pub(super) history_id: i64,
     pub(super) is_restored: bool,
+    pub(super) restore_origin_id: i64,
+    /// Why the backup lacks the quorum's users and ACLs, and how to include them.
+    pub(super) missing_users: Option<&'static str>,
     /// The client addresses of the nodes, if the backup uses a client listener.
     pub(super) client_addresses: Vec<String>,
     pub(super) epoch: Epoch,
@@ -87,6 +93,8 @@ impl BackupSource {
             },
             history_id: cluster.history_id,
             is_restored: cluster.is_restored,
+            restore_origin_id: cluster.restore_origin_id,
+            missing_users: None,
             client_addresses: client_endpoints.map(|one| one.to_string()).collect(),
             epoch,
             committed,
@@ -101,6 +109,7 @@ impl BackupSource {
         // This comes last, because a deposed leader would seem to be rolled back.
         source.epochs = client.describe_cluster().await?.epochs;
         source.metadata.state.access_tables = access_tables_for_backup(&status)?.map(Arc::new);
+        source.missing_users = explain_missing_users(&status, &source.metadata);
         Ok(source)
     }
 
@@ -202,16 +211,27 @@ async fn fetch_users_and_acls(client: &mut Client) -> Result<AccessStatus, CliEr
         client.confirm_leader().await?;
         request.wants_tables = true;
         match client.access_storage_status(request).await {
-            Err(error) if error.error_code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
-                tracing::warn!(
-                    "the backup will lack the users and ACLs. To include them, log in as a user \
-                     with the ALTER permission on the cluster"
-                );
-            }
+            Err(error) if error.error_code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {}
             whole => status = whole?,
         }
     }
     Ok(status)
+}
+
+fn explain_missing_users(status: &AccessStatus, metadata: &BackupMetadata) -> Option<&'static str> {
+    let machine = metadata.state.state_machine.as_ref();
+    if machine.is_some_and(|machine| machine.name == ETCD_MACHINE_NAME) {
+        None
+    } else if status.is_in_log {
+        status.tables.is_none().then_some(
+            "this login may not read them. Give it ALTER on the cluster, or add --without-users",
+        )
+    } else {
+        has_users_or_acls(metadata.access_control_flags).then_some(
+            "the quorum keeps them in files. Move them into the log with `quorate security \
+             switch`, or keep a copy of those files and add --without-users",
+        )
+    }
 }
 
 /// Fetches the committed offsets of all consumer groups.

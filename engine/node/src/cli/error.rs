@@ -189,7 +189,7 @@ pub enum CliError {
     #[error(
         "voter {id} was created but does not run: no `quorate dev` started it. Run: quorate dev \
          --dir {0} --only {id}, and add it with `quorate quorum add-voter --id {id}`",
-        dir.display()
+        super::shell_word(dir)
     )]
     DevNodeMissing {
         /// The ID of the new node.
@@ -279,6 +279,10 @@ pub(super) enum Failure {
     Absent(String),
     /// A write committed at this offset, but printing the result failed.
     Unprinted(i64, io::Error),
+    /// A backup is stored, but without the quorum's users and ACLs.
+    LacksUsers(String),
+    /// An archive has the newest state, but has lost earlier moments.
+    LostMoments(String),
 }
 
 impl Failure {
@@ -303,6 +307,8 @@ impl Failure {
                 ),
             ),
             Self::Key(error @ KeyError::ListAgain(_)) => (7, error.to_string()),
+            Self::LacksUsers(reason) => (8, reason.clone()),
+            Self::LostMoments(reason) => (9, reason.clone()),
             Self::Key(error) => (1, error.to_string()),
         }
     }

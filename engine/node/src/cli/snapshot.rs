@@ -8,7 +8,7 @@ use super::args::{BootstrapAddresses, InspectArgs, SaveArgs};
 use super::backup_source::BackupSource;
 use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::error::{Failure, invalid_request};
-use super::output::Output;
+use super::output::{Output, ignore_broken_pipe};
 use quorate_archive::progress::Meter;
 use quorate_client::{Client, Search};
 use quorate_config::meta_properties::java_date;
@@ -43,14 +43,20 @@ pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
     let written =
         run_on_quorum(async |search| write_backup_with_retries(args, &file, search).await);
     let _ = fs::remove_file(lock_path);
-    if !written? {
+    let Some(source) = written? else {
         return Err(Failure::Refused(
             "the policy changed during each attempt, so no backup was made. Try again when the \
              policy is no longer being changed"
                 .to_owned(),
         ));
+    };
+    ignore_broken_pipe(print_summary(&args.file, false, false))?;
+    match source.missing_users.filter(|_| !args.without_users) {
+        None => Ok(()),
+        Some(reason) => Err(Failure::LacksUsers(format!(
+            "the backup is written, but lacks the users and ACLs, because {reason}"
+        ))),
     }
-    Ok(print_summary(&args.file, false, false)?)
 }
 
 /// Verifies a snapshot file and prints a summary.
@@ -58,13 +64,13 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
     print_summary(&args.file, args.json, args.progress)
 }
 
-/// Writes the backup in up to [`BACKUP_ATTEMPTS_MAX`] attempts. Returns false if the cleanup policy
-/// changed during the last one.
+/// Writes the backup in up to [`BACKUP_ATTEMPTS_MAX`] attempts. Returns its source, or `None` if
+/// the cleanup policy changed during the last attempt.
 async fn write_backup_with_retries(
     args: &SaveArgs,
     file: &Path,
     search: Search,
-) -> Result<bool, CliError> {
+) -> Result<Option<BackupSource>, CliError> {
     let (BootstrapAddresses(bootstrap), kind) = &args.bootstrap.addresses()?;
     let options = client_options(&args.bootstrap.quorum.topic);
     let mut client = connect(bootstrap, *kind, options, search).await?;
@@ -78,7 +84,7 @@ async fn write_backup_with_retries(
                 tracing::warn!("the leader has removed data that was not saved: starting again");
                 attempt += 1;
             }
-            Ok(false) if attempt < BACKUP_ATTEMPTS_MAX => {
+            Ok(None) if attempt < BACKUP_ATTEMPTS_MAX => {
                 tracing::warn!("the policy has changed during the copy: starting again");
                 attempt += 1;
             }
@@ -87,22 +93,22 @@ async fn write_backup_with_retries(
     }
 }
 
-/// Makes one backup attempt. Returns false, without a backup, if the cleanup policy changed during
-/// the copy.
+/// Makes one backup attempt. Returns `None`, without a backup, if the cleanup policy changed
+/// during the copy.
 async fn try_write_backup(
     args: &SaveArgs,
     file: &Path,
     client: &mut Client,
-) -> Result<bool, CliError> {
+) -> Result<Option<BackupSource>, CliError> {
     let now_ms = unix_ms();
     let source = BackupSource::read(client, now_ms).await?;
     let mut backup = source.metadata.clone().begin_backup(file, now_ms)?;
     backup.set_quorum_epoch(source.epoch);
     match copy_batches(args, &source, client, &mut backup).await {
-        Ok(Some(end)) => Ok(backup.finish(end).map(|_| true)?),
+        Ok(Some(end)) => Ok(backup.finish(end).map(|_| Some(source))?),
         failed => {
             backup.give_up();
-            failed.map(|_| false)
+            failed.map(|_| None)
         }
     }
 }
@@ -142,8 +148,8 @@ fn print_summary(path: &Path, as_json: bool, always: bool) -> Result<(), CliErro
     let bytes_total = fs::metadata(path).map_or(0, |file| file.len());
     let mut meter = Meter::new("checked", always);
     let mut bytes = 0;
-    let contents = inspect_snapshot(path, &mut |more| {
-        bytes += more;
+    let contents = inspect_snapshot(path, &mut |batch| {
+        bytes += batch.size as u64;
         meter.tell(bytes, bytes_total);
     })?;
     let mut shown = SnapshotSummary::from_contents(&contents);

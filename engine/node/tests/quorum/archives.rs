@@ -6,7 +6,9 @@ mod at_start;
 mod bucket_faults;
 mod bucket_harness;
 mod copies;
+mod costs;
 mod drill;
+mod exit_codes;
 mod files;
 mod model;
 mod moments;
@@ -53,8 +55,12 @@ impl Archive {
         run(command, "", WAIT_TIMEOUT)
     }
 
+    /// Repeats a run until it has archived the newest state, even if earlier moments are lost.
     fn update_from(&self, nodes: &Started, flags: &[&str]) -> String {
-        nodes.until_done(&[&["archive", "update", &self.dir], flags].concat())
+        nodes.wait_for("a run of the archiver", || {
+            let run = nodes.run_client(&[&["archive", "update", &self.dir], flags].concat());
+            has_newest_state(&run).then_some(run.stdout)
+        })
     }
 
     fn verify(&self) -> CommandResult {
@@ -94,6 +100,13 @@ impl Archive {
         paths.sort();
         paths
     }
+}
+
+const LACKS_USERS: Option<i32> = Some(8);
+const LOST_MOMENTS: Option<i32> = Some(9);
+
+fn has_newest_state(run: &CommandResult) -> bool {
+    run.status.success() || run.status.code() == LOST_MOMENTS
 }
 
 /// Returns the end offset and the keys of a backup file.

@@ -266,17 +266,14 @@ fn credentials_are_hidden_from_consumers_and_from_their_backups() -> TestResult 
     let partial = secured.file("partial");
     save(&secured.voters, &whole);
     let by_reader = secured.client(SCRAM, &["snapshot", "save", &partial.to_string_lossy()])?;
-    let said = run(by_reader, "", WAIT_TIMEOUT).expect_success();
-    assert!(said.contains("users and rules: not in this file"), "{said}");
+    let saved = run(by_reader, "", WAIT_TIMEOUT);
+    assert_eq!(saved.status.code(), Some(8), "{saved:?}");
+    assert!(saved.stdout.contains("users and rules: not in this file"));
     assert!(has_secret(&fs::read(&whole)?) && !has_secret(&fs::read(&partial)?));
     let archive = secured.file("archive");
     let by_reader = secured.client(SCRAM, &["archive", "update", &archive.to_string_lossy()])?;
     let archived = run(by_reader, "", WAIT_TIMEOUT);
-    assert!(archived.status.success(), "{archived:?}");
-    assert!(
-        archived.stderr.contains("does not get the users"),
-        "{archived:?}"
-    );
+    assert_eq!(archived.status.code(), Some(8), "{archived:?}");
 
     let said = restore(&mut secured.voters, &whole)?;
     assert!(
@@ -531,7 +528,7 @@ fn secured_quorum_of_the_last_release_upgrades_and_imports_acls_under_load() -> 
         quorate(&Vec::from_iter(words.split(' ')), "line\n", WAIT_TIMEOUT)
     };
     let backup = secured.file("backup").display().to_string();
-    let save = ["snapshot", "save", &backup];
+    let save = ["snapshot", "save", &backup, "--without-users"];
     let appended = AtomicUsize::new(0);
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| -> TestResult {

@@ -508,6 +508,7 @@ impl Broker {
             observers_known_in_ms: replica.raft().ms_until_observers_known(now.instant) as i64,
             history_id: replica.raft().history_id().id as i64,
             is_restored: replica.raft().history_id().restore_origin_id != 0,
+            restore_origin_id: replica.raft().history_id().restore_origin_id.cast_signed(),
             epochs: match may_describe_log && !is_for_node {
                 true => log_epochs(replica),
                 false => Vec::new(),

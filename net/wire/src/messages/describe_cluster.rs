@@ -84,6 +84,9 @@ message! {
         /// The newest epochs of the log in ascending order. Only a leader that has committed in
         /// its epoch lists them, and only for a client that may describe the log.
         epochs: Vec<LogEpoch> [0 +] [tag 10008] [ignorable];
+        /// A hash of the backup from which the log was restored, a random number after a recovery,
+        /// or else 0.
+        restore_origin_id: i64 [0 +] [tag 10020] [ignorable];
     }
 
     /// The committed records of one epoch that a log has. A Quorate extension.

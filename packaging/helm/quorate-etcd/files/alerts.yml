@@ -405,6 +405,16 @@ groups:
             A new chain has the newest state, but earlier moments may be lost. `quorate archive
             verify` names the file. See docs/archive-reference.md#bad-files.
 
+      - alert: QuorateArchiveLacksUsers
+        expr: quorate_archive_lacks_users == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive {{ $labels.archive }} on {{ $labels.instance }} lacks the users and ACLs.
+          description: >-
+            A restored quorum would admit only its super users. See `journalctl -u quorate-archive`,
+            and docs/backup.md#a-secured-quorum.
+
       - alert: QuorateArchiveStopped
         # The range remembers an archive whose machine or metrics file has vanished.
         expr: time() - (max_over_time(quorate_archive_time_seconds[1d]) > 0) > 900

@@ -58,6 +58,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- if and $restoreArgs (.Values.restore).from (.Values.archive).enabled (.Values.archive).bucket }}
+            # Only this archive shows that the moment has been restored before. An older image would
+            # refuse the flag --own-archive, but ignores the variable.
+            - name: {{ eq $program "quorate" | ternary "QUORATE" "ETCD" }}_OWN_ARCHIVE
+              value: {{ include "quorate-etcd.literal" .Values.archive.bucket }}
+            {{- end }}
           {{- with and $restoreArgs (.Values.archive).bucketSecretName }}
           # A voter that has data must start without this Secret.
           envFrom:

@@ -37,6 +37,10 @@ spec:
     spec:
       # The next scheduled run is the retry.
       backoffLimit: 0
+      # This gives the Job of an incomplete backup its own reason, which an alert looks for.
+      podFailurePolicy:
+        rules:
+          - {action: FailJob, onExitCodes: {containerName: archive, operator: In, values: [8, 9]}}
       # A pod that never starts would block all later runs, so the deadline deletes it. A running
       # command ignores the deadline's SIGTERM, and has the whole grace period to finish a large
       # base. Its own timeouts end it if it stalls.
@@ -103,6 +107,7 @@ spec:
             {{- end }}
 {{- if .Values.monitoring.podMonitor }}
 {{- $labels := printf "{namespace=%q, cronjob=%q}" .Release.Namespace $name }}
+{{- $jobs := printf "namespace=%q, job_name=~\"%s-[0-9]+\"" .Release.Namespace $name }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -120,5 +125,21 @@ spec:
           annotations:
             summary: The archive of {{ include "quorate.name" . }} in the namespace {{ .Release.Namespace }} is not being updated.
             description: See the log and the events of the last Job of the CronJob {{ $name }}.
+        - alert: QuorateArchiveJobIncomplete
+          # kube-state-metrics reports the reason PodFailurePolicy as an empty one, as it does for a
+          # moment before any Job has its reason. The ranges remember a Job that has been removed.
+          expr: >-
+            count(
+              max_over_time(kube_job_status_failed{ {{- $jobs }}, reason=~"|PodFailurePolicy"}[1d]) > 0
+              unless on (job_name) max_over_time(kube_job_status_failed{ {{- $jobs }}, reason!~"|PodFailurePolicy"}[1d]) > 0
+              and on (job_name) time() - max_over_time(kube_job_status_start_time{ {{- $jobs -}} }[1d]) < 86400
+            )
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: The archive of {{ include "quorate.name" . }} in the namespace {{ .Release.Namespace }} is incomplete.
+            description: >-
+              A run of the last day has left a gap, found a bad file, or lacked the users and ACLs. See
+              the log of a Job of the CronJob {{ $name }}, and `quorate archive verify`.
 {{- end }}
 {{- end }}

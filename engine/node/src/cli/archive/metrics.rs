@@ -9,7 +9,7 @@ use std::path::{self, Path};
 
 const SUCCESS_METRIC: &str = "quorate_archive_time_seconds";
 
-/// Replaces the file after a successful run.
+/// Replaces the file after a run that has archived the new records.
 pub(super) fn write(path: &Path, archive: &Path, run: &Manifest) -> io::Result<()> {
     let labels = labels(archive)?;
     let mut file = tempfile::NamedTempFile::new_in(path::absolute(path)?.with_file_name("."))?;
@@ -30,6 +30,13 @@ pub(super) fn write(path: &Path, archive: &Path, run: &Manifest) -> io::Result<(
         writeln!(file, "# TYPE {name} gauge")?;
         writeln!(file, "{name}{labels} {}", time_ms / 1000)?;
     }
+    let name = "quorate_archive_lacks_users";
+    writeln!(
+        file,
+        "# HELP {name} 1 if the last run lacked the users and ACLs."
+    )?;
+    writeln!(file, "# TYPE {name} gauge")?;
+    writeln!(file, "{name}{labels} {}", u8::from(run.upkeep.lacks_users))?;
     fs::set_permissions(file.path(), Permissions::from_mode(0o644))?;
     Ok(file.persist(path).map(drop)?)
 }

@@ -31,6 +31,15 @@ fn is_accepted(args: &UpdateArgs, new: &Manifest) -> bool {
     args.accept_cluster.as_ref() == Some(&new.cluster_id)
 }
 
+/// Returns whether the quorum has gone back to the backup from which the archived one began, and
+/// the operator has not confirmed that. Voters do so by themselves if they lose all their disks
+/// while the restore's flag is still set.
+pub(super) fn repeats_restore(args: &UpdateArgs, old: &Manifest, new: &Manifest) -> bool {
+    let has_same_origin =
+        old.restore_origin_id != 0 && old.restore_origin_id == new.restore_origin_id;
+    has_same_origin && !new.has_history_of(old) && !is_accepted(args, new)
+}
+
 /// Refuses a log that differs from the archived one, unless it has replaced that log. Like a
 /// client, the archive follows a restored, recovered or rolled back quorum at the old addresses.
 pub(super) fn check_replacement(

@@ -3,13 +3,13 @@
 use super::continuity::{self, Continuity};
 use super::decision::{Facts, NewBase, decide};
 use super::increment::Increment;
-use super::replacement::{check_move, check_replacement, shares_an_address};
-use super::users::{added_access, lacks_users, user_coverage};
+use super::replacement::{check_move, check_replacement, repeats_restore, shares_an_address};
+use super::users::{added_access, user_coverage};
 use super::{metrics, prune};
 use crate::cli::args::{BootstrapAddresses, UpdateArgs};
 use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command};
-use crate::cli::error::{CliError, invalid_request};
+use crate::cli::error::{CliError, Failure, invalid_request};
 use crate::cli::output::{ignore_broken_pipe, print_lines};
 use crate::host::signals;
 use quorate_archive::progress::Meter;
@@ -19,13 +19,14 @@ use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BatchHeader, Cleanup, StateMachineBatch};
 use quorate_raft::ErrorCode;
 use quorate_storage::BackupMetadata;
+use std::cell::Cell;
 use std::time::Duration;
 
 /// The maximum number of attempts. A run starts again if the quorum changes under it.
 const ATTEMPTS_MAX: u32 = 5;
 
-/// The state machine of `quorate-etcd`, whose users are part of its state.
-const ETCD_MACHINE_NAME: &str = "etcd";
+/// The time for which later runs repeat that moments were lost.
+const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
 
 /// The addition of one file.
 struct Run<'a> {
@@ -34,16 +35,18 @@ struct Run<'a> {
     head: Option<&'a Head>,
     /// Why the file must be a base, although the chain could be continued.
     planned_base: Option<&'static str>,
+    /// Why the last file lacks the users and ACLs.
+    missing_users: &'a Cell<Option<&'static str>>,
 }
 
-pub(super) fn run(args: &UpdateArgs) -> Result<(), CliError> {
+pub(super) fn run(args: &UpdateArgs) -> Result<(), Failure> {
     if args.ignore_sigterm {
         signals::ignore_sigterm()?;
     }
     update(args).inspect_err(|_| metrics::record_failure(args))
 }
 
-fn update(args: &UpdateArgs) -> Result<(), CliError> {
+fn update(args: &UpdateArgs) -> Result<(), Failure> {
     let (BootstrapAddresses(bootstrap), kind) = &args.bootstrap.addresses()?;
     let writer = ArchiveWriter::open(&args.dir, args.keep)?;
     let mut head = writer.head()?;
@@ -51,7 +54,7 @@ fn update(args: &UpdateArgs) -> Result<(), CliError> {
         && !error.is_damage()
         && !args.new_base
     {
-        return Err(invalid_request(format!(
+        return Err(Failure::Refused(format!(
             "{error}. If that file stays unreadable, add --new-base once"
         )));
     }
@@ -66,6 +69,7 @@ fn update(args: &UpdateArgs) -> Result<(), CliError> {
         );
         keep = None;
     }
+    let missing_users = Cell::new(None);
     let (added, checked) = run_client_command(async |search| {
         let options = client_options(&args.bootstrap.quorum.topic);
         let mut client = connect(bootstrap, *kind, options, search).await?;
@@ -76,39 +80,66 @@ fn update(args: &UpdateArgs) -> Result<(), CliError> {
             writer: &writer,
             head: head.as_ref(),
             planned_base: None,
+            missing_users: &missing_users,
         };
         Ok((run.add_files(&mut client, keep).await?, checked))
     })?;
-    if let Err(error) = checked
-        && added.run > 0
-    {
-        return Err(invalid_request(format!(
+    let unchecked = checked.err().filter(|_| added.run > 0);
+    let recorded = match &args.metrics_file {
+        Some(path) if unchecked.is_none() => {
+            metrics::write(path, &args.dir, &added).map_err(|error| {
+                format!(
+                    "the archive is updated, but not {}: {error}",
+                    path.display()
+                )
+            })
+        }
+        _ => Ok(()),
+    };
+    // A loss comes first, because no later run fails for it.
+    check_losses(&added, last.as_ref())?;
+    recorded.map_err(Failure::Refused)?;
+    if let Some(error) = unchecked {
+        return Err(Failure::Refused(format!(
             "the new records are archived, but an older file cannot be checked: {error}. If this \
              persists, add --new-base once"
         )));
     }
     if added.upkeep.users == UserCoverage::Lost {
-        return Err(invalid_request(
+        return Err(Failure::LacksUsers(
             "the new records are archived, but a restore will ask which users to take, because \
-             this login can no longer read them. Give it ALTER on the cluster again, or add \
-             --new-base once to go on without users",
+             this login can no longer read them. Give it ALTER on the cluster again. To go on \
+             without users, add --without-users, and --new-base once"
+                .to_owned(),
         ));
-    }
-    if let Some(path) = &args.metrics_file {
-        metrics::write(path, &args.dir, &added).map_err(|error| {
-            let file = path.display();
-            invalid_request(format!("the archive is updated, but not {file}: {error}"))
-        })?;
     }
     if let Some((last, keep)) = last.as_ref().zip(keep) {
         prune::remove_chains(&writer, &writer.expired_chains(last, keep, unix_ms())?)?;
     }
-    let losses = |run: &Manifest| (run.upkeep.gap_ms, run.upkeep.damage_ms);
-    if args.fail_on_gap && losses(&added) != losses(&last.unwrap_or_default()) {
-        return Err(invalid_request(
-            "the archive is updated, but some earlier moments cannot be restored. `quorate archive \
-             verify` lists them",
-        ));
+    match missing_users.get().filter(|_| added.upkeep.lacks_users) {
+        None => Ok(()),
+        Some(reason) => Err(Failure::LacksUsers(format!(
+            "the new records are archived, but not the users and ACLs, because {reason}"
+        ))),
+    }
+}
+
+/// Fails if the run `added` has lost moments since the run `last`, and warns of a recent loss.
+fn check_losses(added: &Manifest, last: Option<&Manifest>) -> Result<(), Failure> {
+    let before = last.map(|run| run.upkeep.clone()).unwrap_or_default();
+    for (event, time_ms, earlier_ms) in [
+        ("found a bad file", added.upkeep.damage_ms, before.damage_ms),
+        ("left a gap", added.upkeep.gap_ms, before.gap_ms),
+    ] {
+        if time_ms != earlier_ms {
+            return Err(Failure::LostMoments(format!(
+                "the archive has the newest state, but this run has {event}, so some earlier \
+                 moments may be lost. `quorate archive verify` lists those that can be restored"
+            )));
+        }
+        if time_ms > 0 && added.ended_ms - time_ms < LOSS_WARNING_MS {
+            tracing::warn!("the run of {} has {event}", format_time(time_ms));
+        }
     }
     Ok(())
 }
@@ -175,9 +206,7 @@ impl Run<'_> {
         let chain = chain.filter(|_| self.planned_base.is_none());
         let commit_time_ms = chain.map_or_else(unix_ms, |chain| chain.base.ended_ms);
         let source = BackupSource::read(client, commit_time_ms).await?;
-        if self.planned_base.is_none() {
-            warn_of_missing_users(&source.metadata);
-        }
+        self.missing_users.set(source.missing_users);
         let Some(head) = self.head else {
             return self.add_base(client, &source, NewBase::default()).await;
         };
@@ -222,6 +251,7 @@ impl Run<'_> {
         let mut run = Manifest {
             cluster_id: source.metadata.cluster_id.clone(),
             history_id: source.history_id.cast_unsigned(),
+            restore_origin_id: source.restore_origin_id.cast_unsigned(),
             voter_addresses: listeners.map(|one| one.endpoint.to_string()).collect(),
             client_addresses: source.client_addresses.clone(),
             epoch: source.epoch.0,
@@ -232,6 +262,8 @@ impl Run<'_> {
         let previous = self.head.filter(|_| !self.args.new_base);
         let coverage = previous.map(|head| head.manifest.upkeep.users);
         run.upkeep.users = user_coverage(&source.metadata, coverage.unwrap_or_default());
+        run.upkeep.lacks_users = run.upkeep.users == UserCoverage::Lost
+            || source.missing_users.is_some() && !self.args.without_users;
         run
     }
 
@@ -239,7 +271,7 @@ impl Run<'_> {
     fn initial_facts(&self, head: &Head, source: &BackupSource, new: &Manifest) -> Facts {
         let (old, after) = (&head.manifest, &source.metadata);
         Facts {
-            is_same_history: (&old.cluster_id, old.history_id) == (&new.cluster_id, new.history_id),
+            is_same_history: new.has_history_of(old),
             continuity: compare_logs(old, source),
             has_batch_of_last_epoch: old.last_batch.is_some_and(|last| last.epoch == old.epoch),
             shares_an_address: shares_an_address(old, new),
@@ -295,6 +327,14 @@ impl Run<'_> {
             );
             run.upkeep.gap_ms = run.ended_ms;
         }
+        if (self.head).is_some_and(|head| repeats_restore(self.args, &head.manifest, &run)) {
+            tracing::warn!(
+                "the quorum was restored from the same backup as the archived one, so it lacks all \
+                 that was written since. If its voters have lost their disks, restore the previous \
+                 chain"
+            );
+            run.upkeep.gap_ms = run.ended_ms;
+        }
         let added = self.writer.add_base(file, &source.metadata, run, self.head);
         Ok(Some(added?))
     }
@@ -302,17 +342,6 @@ impl Run<'_> {
 
 fn is_compacted(metadata: &BackupMetadata) -> bool {
     metadata.voters.policy.unwrap_or_default().cleanup == Cleanup::Compact
-}
-
-fn warn_of_missing_users(metadata: &BackupMetadata) {
-    let machine = metadata.state.state_machine.as_ref();
-    if lacks_users(metadata) && machine.is_none_or(|machine| machine.name != ETCD_MACHINE_NAME) {
-        tracing::warn!(
-            "the archive does not get the users and ACLs of this secured quorum. If they are in \
-             files, keep a copy of those. If they are in the log, give this login ALTER on the \
-             cluster"
-        );
-    }
 }
 
 /// Compares the log of `source` with that of the run `old`. Only the leader's epoch can be

@@ -112,6 +112,13 @@ pub(super) fn run(dir: &Path, archive_id: Option<i64>, as_json: bool) -> Result<
     }
     out.flush()?;
     match summary.faults.first() {
+        None if (catalog.runs_since(0).next_back()).is_some_and(|run| run.upkeep.lacks_users) => {
+            Err(Failure::LacksUsers(
+                "the files are intact, but the newest run lacks the users and ACLs. `quorate \
+                 archive update` says why"
+                    .to_owned(),
+            ))
+        }
         None => Ok(()),
         Some(first) => Err(Failure::Refused(format!(
             "{first}. Get each bad file from another copy of the archive. If that is impossible \

@@ -16,7 +16,8 @@ pub(in crate::cli) enum ArchiveCommand {
     Update(UpdateArgs),
     /// Check all files of an archive, and list the offsets and times that it can restore
     #[command(after_help = "\
-The exit code is 1 if a file is damaged, missing or from another archive.
+The exit code is 1 if a file is damaged, missing or from another archive. It is 8 if the newest run
+lacks the quorum's users and ACLs, and did not have --without-users.
 
 Example:
   quorate archive verify /var/backups/quorate")]
@@ -72,7 +73,8 @@ Examples:
     #[command(after_help = "\
 The quorum has one read-only voter on free loopback ports, and its data is deleted when it stops. If
 the archived quorum is secured, the scratch quorum admits only the certificate in the settings file
-that the command prints. Set TMPDIR to a disk with twice the space of a backup.
+that the command prints. Set TMPDIR to a disk with space for a backup. With --before-offset, the
+quorum has all records before that offset, even if it lies within a batch.
 
 Example:
   quorate archive open /var/backups/quorate --before-offset 4711")]
@@ -90,6 +92,9 @@ Example:
 The first run writes a base, which has all that a backup has. Each later run adds one file with the
 new records, so you can run the command every minute. It needs the permissions of `quorate snapshot
 save`. --bootstrap-controller works only for quorate-etcd and embedded state machines.
+
+The exit code is 8 if the archive is updated, but lacks the quorum's users and ACLs. It is 9 if the
+archive is updated, but this run has left a gap or found damage.
 
 A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or a role, and AWS_REGION. For another
 store than Amazon's, set AWS_ENDPOINT_URL.
@@ -111,13 +116,16 @@ pub(in crate::cli) struct UpdateArgs {
     /// Continue the archive with this cluster, which has replaced the archived one
     #[arg(long, value_name = "CLUSTER_ID", allow_hyphen_values = true)]
     pub accept_cluster: Option<String>,
-    /// Exit with 1 after the update if this run has left a gap or found damage
+    /// Exit with 0 although the archive lacks the quorum's users and ACLs
     #[arg(long)]
-    pub fail_on_gap: bool,
+    pub without_users: bool,
+    /// Has no effect, because a gap always fails the run
+    #[arg(long = "fail-on-gap", hide = true)]
+    _fail_on_gap: bool,
     /// Finish the run after SIGTERM, so that a scheduler's deadline does not end a large base
     #[arg(long, env = "QUORATE_IGNORE_SIGTERM")]
     pub ignore_sigterm: bool,
-    /// Write the times of the last success, gap and damage for Prometheus' textfile collector
+    /// Write the state of the archive to this file, for Prometheus' textfile collector
     #[arg(long, value_name = "FILE")]
     pub metrics_file: Option<PathBuf>,
     /// Show progress on standard error even if it is not a terminal

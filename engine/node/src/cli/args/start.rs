@@ -105,6 +105,7 @@ impl StartArgs {
         "QUORATE_ID",
         "QUORATE_DIR",
         "QUORATE_VOTERS",
+        "QUORATE_OWN_ARCHIVE",
         "QUORATE_JOIN",
         "QUORATE_FROM",
         "QUORATE_LISTEN",

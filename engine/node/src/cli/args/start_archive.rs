@@ -39,8 +39,12 @@ pub(in crate::cli) struct StartArchiveArgs {
     #[arg(long, value_name = "NUMBER", requires = "from_archive")]
     #[arg(conflicts_with = "old_users")]
     pub users_of_chain: Option<u32>,
+    /// The archive to which this quorum's runs write, if that is not --from-archive. The restore is
+    /// refused if it has the data of an earlier restore
+    #[arg(long, value_name = "ARCHIVE", env = "QUORATE_OWN_ARCHIVE")]
+    pub own_archive: Option<PathBuf>,
     /// Restore the moment although this cluster has replaced its quorum and continued the archive
-    #[arg(long, value_name = "CLUSTER_ID", requires = "from_archive")]
+    #[arg(long, value_name = "CLUSTER_ID,..", requires = "from_archive")]
     #[arg(allow_hyphen_values = true)]
     pub replace_cluster: Option<String>,
 }

@@ -86,6 +86,38 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
 }
 
 #[test]
+fn copy_that_has_an_archive_of_its_own_refuses_its_first_moment() -> TestResult {
+    let (original, archive, own) = (super::single_voter()?, Archive::new(), Archive::new());
+    archive.update_from(&original, &[]);
+    let [place, time] = flags_for_now(&archive, &original);
+    let flags = [&*place, &time, "--own-archive", &own.dir];
+    let mut copy = Started::new(1)?;
+    let refusal = copy.expect_refused_start(1, &flags).stderr;
+    assert!(refusal.contains("cannot tell whether"), "{refusal}");
+
+    // An archive of the original is no obstacle, as after a restore from an off-site copy.
+    super::copy_tree(archive.dir.as_ref(), own.dir.as_ref())?;
+    copy.start_with(1, &flags);
+    assert_eq!(copy.get("key"), "first");
+    wipe(&mut copy, &[1]);
+    std::fs::remove_dir_all(&own.dir)?;
+    std::fs::create_dir(&own.dir)?;
+    copy.start_with(1, &flags);
+    copy.put("key", "own");
+    own.update_from(&copy, &[]);
+
+    wipe(&mut copy, &[1]);
+    let refusal = copy.expect_refused_start(1, &flags).stderr;
+    assert!(refusal.contains(&own.dir), "{refusal}");
+    let consent = refusal
+        .split(' ')
+        .find(|word| word.starts_with("--replace-cluster="));
+    copy.start_with(1, &[&flags[..], &[consent.ok_or("no advice")?]].concat());
+    assert_eq!(copy.get("key"), "first");
+    Ok(())
+}
+
+#[test]
 fn empty_voter_joins_its_quorum_while_the_archive_hangs() -> TestResult {
     let mut nodes = Started::new(3)?;
     ALL.into_iter().for_each(|id| nodes.start_new(id, &[]));

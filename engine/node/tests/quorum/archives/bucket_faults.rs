@@ -160,7 +160,12 @@ fn failed_request_starts_no_chain_but_proven_damage_does() -> TestResult {
         .find(|name| name.ends_with(".piece"))
         .expect("a piece");
     minio.request("PUT", &format!("/site/one/{piece}"), "")?;
-    assert!(update(&archive, &nodes, &[]).contains(&format!("{piece} is damaged")));
+    assert!(
+        archive
+            .update_with(&nodes, &[], &[])
+            .stdout
+            .contains(&format!("{piece} is damaged"))
+    );
     assert_eq!(archive.restored(&[]).1["key"].1, "first");
     Ok(())
 }

@@ -129,7 +129,7 @@ async fn compare_with_model(store: Option<&S3Endpoint>) -> TestResult {
         let rival = rng.bool().then_some(rival);
         let updated = archive.update(&voters, &[]);
         assert!(
-            updated.status.success() || updated.stderr.contains("another run"),
+            super::has_newest_state(&updated) || updated.stderr.contains("another run"),
             "{updated:?}"
         );
         assert!(!updated.stdout.contains("rolled back"), "{updated:?}");
@@ -152,7 +152,8 @@ async fn compare_with_model(store: Option<&S3Endpoint>) -> TestResult {
     }
     load.is_over.store(true, SeqCst);
     let history = writer.await?;
-    archive.update(&voters, &[]).expect_success();
+    let updated = archive.update(&voters, &[]);
+    assert!(super::has_newest_state(&updated), "{updated:?}");
     assert!(archive.chains().len() >= 3);
 
     let variables = archive.environment.clone();

@@ -12,7 +12,7 @@ use std::process::Command;
 fn update_with_metrics(archive: &Archive, nodes: &Started) -> (bool, [bool; 3]) {
     let path = archive.scratch.path().join("archive.prom");
     let flag = format!("--metrics-file={}", path.display());
-    let result = archive.update_with(nodes, &[&flag, "--fail-on-gap"], &[]);
+    let result = archive.update_with(nodes, &[&flag], &[]);
     let text = fs::read_to_string(path).expect("metrics");
     let is_set = |name| {
         let start = format!(

@@ -217,8 +217,8 @@ fn runs_that_may_not_read_the_users_do_not_hide_those_of_earlier_runs() -> TestR
     }
     let choice = ["--users-of-chain=1"];
     assert_eq!(users_of_first_chain(&archive, &choice), ["alice"]);
-    archive.update_from(&nodes, &["--new-base"]);
-    archive.update_from(&nodes, &[]);
+    archive.update_from(&nodes, &["--new-base", "--without-users"]);
+    archive.update_from(&nodes, &["--without-users"]);
     Ok(())
 }
 

@@ -64,6 +64,14 @@ pub fn backup_access_control_flags(reported: i8, status: &AccessStatus, has_logg
     protection.to_flags()
 }
 
+/// Returns whether a quorum with these [`backup_access_control_flags`] has users or ACL rules. One
+/// that only requires certificates has neither.
+#[must_use]
+pub fn has_users_or_acls(access_control_flags: u8) -> bool {
+    let protection = AccessControlLevel::from_flags(access_control_flags);
+    protection.has_authorizer || protection.identifies_clients
+}
+
 /// Describes each difference through which the tables `after` may admit more than `before`.
 #[must_use]
 pub fn describe_added_access(before: &AccessTables, after: &AccessTables) -> Vec<String> {
