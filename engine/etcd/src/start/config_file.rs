@@ -45,7 +45,7 @@ fn nonempty_settings(section: &Mapping) -> impl Iterator<Item = (&String, String
 
 /// Parses a config file into a list of settings, in which later entries override earlier ones.
 pub fn parse_entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
-    let (document, has_more) = yaml::parse_first_document(bytes)?;
+    let document = yaml::parse_file(bytes)?;
     let mut outer = Vec::new();
     let mut inner = Vec::new();
     let top = match &*document {
@@ -84,10 +84,6 @@ pub fn parse_entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
             is_in_tls_section,
             ..Entry::new(format!("{key}.{own}"), flag_of(&name), value)
         }));
-    }
-    if has_more {
-        let key = "the documents after the first".to_owned();
-        outer.push(Entry::new(key, String::new(), &Node::List(Vec::new())));
     }
     outer.append(&mut inner);
     Ok(outer)

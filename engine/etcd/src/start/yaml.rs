@@ -1,4 +1,7 @@
-//! Parses the first document of a YAML file in bounded time, compatibly with Go's YAML library.
+//! Parses a YAML file in bounded time, compatibly with Go's YAML library.
+//!
+//! That library silently drops the earlier value of a repeated key, and all documents after the
+//! first. Either can remove the demand for client certificates, so this parser refuses both.
 
 use quorate_engine::internal::{decode_text, with_lf_line_endings};
 use std::collections::{BTreeMap, HashMap};
@@ -15,10 +18,10 @@ const ALIAS_EXPANSION_SIZE_MAX: usize = 1 << 20;
 /// text.
 const WHITESPACE_SCAN_BYTES_MAX: usize = 4 << 20;
 
-/// A YAML mapping, sorted in the order in which etcd applies the keys. A duplicate key keeps its
-/// last value.
+/// A YAML mapping, sorted in the order in which etcd applies the keys.
 pub type Mapping = BTreeMap<String, Rc<Node>>;
 
+#[derive(PartialEq)]
 pub enum Node {
     /// A YAML scalar. Null is represented as the empty string.
     Text(String),
@@ -42,6 +45,8 @@ struct SizedNode {
     node: Rc<Node>,
     size: usize,
     depth: usize,
+    /// The line on which a scalar starts.
+    line: usize,
 }
 
 struct Reader<'a> {
@@ -51,11 +56,12 @@ struct Reader<'a> {
     line: usize,
 }
 
-/// Parses the first YAML document, and also returns whether another one follows.
-pub fn parse_first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
+/// Parses a file that has one YAML document.
+pub fn parse_file(bytes: &[u8]) -> Result<Rc<Node>, String> {
     let text =
         decode_text(bytes, scalars).map_err(|error| format!("line {}: {error}", error.line()))?;
     let text = insert_required_whitespace(with_lf_line_endings(&text));
+    check_no_break_spaces(&text)?;
     let mut reader = Reader {
         parser: Parser::new_from_str(&text),
         anchors: HashMap::new(),
@@ -63,8 +69,32 @@ pub fn parse_first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
         line: 1,
     };
     let first = reader.parse_document()?;
-    let has_more = (reader.parse_document()).map_or(true, |next| !next.is_empty());
-    Ok((first, has_more))
+    while let Some((line, later)) = reader.parse_document()? {
+        if !later.is_empty() {
+            return Err(format!(
+                "line {line}: a second document begins here, which etcd would ignore. Remove the \
+                 separator `---` to use its settings, or remove them"
+            ));
+        }
+    }
+    Ok(first.map_or_else(|| Node::Text(String::new()).into(), |(_, node)| node))
+}
+
+/// Refuses a no-break space outside of quotes and comments. Text from a web page often has them,
+/// and YAML takes them for letters, so an indented key would leave its section.
+fn check_no_break_spaces(text: &str) -> Result<(), String> {
+    let has_one = |line: &str| {
+        line.chars()
+            .take_while(|c| !"#\"'".contains(*c))
+            .any(|c| c == '\u{a0}')
+    };
+    match text.lines().position(has_one) {
+        Some(index) => Err(format!(
+            "line {}: the line has a no-break space (U+00A0). Replace it with an ordinary space",
+            index + 1
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Returns the keys and values in `text`, each with its line number.
@@ -157,20 +187,19 @@ impl Reader<'_> {
         format!("line {}: {cause}", self.line)
     }
 
-    /// Parses the next YAML document. Returns an empty node at the end of the file.
-    fn parse_document(&mut self) -> Result<Rc<Node>, String> {
-        let value = loop {
+    /// Parses the next YAML document, and returns it with its first line. Returns `None` at the end
+    /// of the file.
+    fn parse_document(&mut self) -> Result<Option<(usize, Rc<Node>)>, String> {
+        loop {
             match self.next_event()? {
-                Event::DocumentStart => break self.parse_value(0)?,
-                Event::StreamEnd => break None,
+                Event::DocumentStart => {
+                    let line = self.line;
+                    return Ok(self.parse_value(0)?.map(|value| (line, value.node)));
+                }
+                Event::StreamEnd => return Ok(None),
                 _ => {}
             }
-        };
-        if value.is_some() {
-            // Read one more event to detect trailing garbage.
-            self.next_event()?;
         }
-        Ok(value.map_or_else(|| Node::Text(String::new()).into(), |value| value.node))
     }
 
     /// Parses the next YAML value. Returns `None` at the end of a sequence or mapping.
@@ -184,17 +213,18 @@ impl Reader<'_> {
             let mut all = Vec::new();
             while let Some(child) = reader.parse_value(level + 1)? {
                 (size, depth) = (size + child.size, depth.max(child.depth + 1));
-                all.push(child.node);
+                all.push(child);
             }
             Ok::<_, String>(all)
         };
         let (node, anchor) = match self.next_event()? {
             Event::Alias(anchor) => return self.resolve_alias(anchor, level).map(Some),
-            Event::SequenceStart(anchor, _) => (Node::List(children(self)?), anchor),
+            Event::SequenceStart(anchor, _) => {
+                let items = children(self)?.into_iter().map(|item| item.node);
+                (Node::List(items.collect()), anchor)
+            }
             Event::MappingStart(anchor, _) => {
-                let section =
-                    build_mapping(&children(self)?).map_err(|cause| self.error_at_line(cause))?;
-                (Node::Section(section), anchor)
+                (Node::Section(build_mapping(&children(self)?)?), anchor)
             }
             Event::Scalar(text, style, anchor, tag) => {
                 size += text.len();
@@ -212,7 +242,12 @@ impl Reader<'_> {
             _ => return Ok(None),
         };
         let node = Rc::new(node);
-        let value = SizedNode { node, size, depth };
+        let value = SizedNode {
+            node,
+            size,
+            depth,
+            line: self.line,
+        };
         self.anchors.insert(anchor, value.clone());
         Ok(Some(value))
     }
@@ -228,28 +263,54 @@ impl Reader<'_> {
     }
 }
 
-/// Builds a mapping from alternating keys and values. As in Go, the merge key `<<` also overrides
-/// keys that precede it.
-fn build_mapping(children: &[Rc<Node>]) -> Result<Mapping, &'static str> {
+/// Builds a mapping from alternating keys and values. A key may override one that the merge key
+/// `<<` has added before it. Any other repetition, in any case of the letters, must lose nothing.
+fn build_mapping(children: &[SizedNode]) -> Result<Mapping, String> {
     let mut section = Mapping::new();
-    for pair in children.as_chunks::<2>().0 {
-        let Node::Text(key) = &*pair[0] else {
-            return Err("a mapping key is not a string");
+    let mut written = HashMap::<String, (usize, &Rc<Node>)>::new();
+    for [SizedNode { node, line, .. }, value] in children.as_chunks::<2>().0 {
+        let Node::Text(key) = &**node else {
+            return Err(format!("line {line}: a mapping key is not a string"));
         };
-        if key != "<<" {
-            section.insert(key.clone(), Rc::clone(&pair[1]));
-            continue;
-        }
-        let sources = match &*pair[1] {
-            Node::List(all) => all,
-            _ => &pair[1..],
+        let is_merge = key == "<<";
+        let entries = if is_merge {
+            merged_entries(&value.node).ok_or_else(|| {
+                format!("line {line}: the merge key `<<` needs a mapping or a list of mappings")
+            })?
+        } else {
+            BTreeMap::from([(key, &value.node)])
         };
-        for source in sources.iter().rev() {
-            match &**source {
-                Node::Section(keys) => section.extend(keys.clone()),
-                _ => return Err("the merge key `<<` needs a mapping or a list of mappings"),
+        for (key, value) in entries {
+            if let Some((first, earlier)) = written.get(&key.to_lowercase())
+                && !earlier.is_empty()
+                && *earlier != value
+            {
+                return Err(format!(
+                    "line {line}: {key} is set again, which would drop its value of line {first}. \
+                     Combine the two, or remove one"
+                ));
             }
+            if !is_merge {
+                written.insert(key.to_lowercase(), (*line, value));
+            }
+            section.insert(key.clone(), Rc::clone(value));
         }
     }
     Ok(section)
+}
+
+/// Returns the entries that a merge key with this value adds. In a list, earlier mappings win.
+fn merged_entries(value: &Rc<Node>) -> Option<BTreeMap<&String, &Rc<Node>>> {
+    let sources = match &**value {
+        Node::List(all) => all,
+        _ => std::slice::from_ref(value),
+    };
+    let mut entries = BTreeMap::new();
+    for source in sources.iter().rev() {
+        let Node::Section(keys) = &**source else {
+            return None;
+        };
+        entries.extend(keys);
+    }
+    Some(entries)
 }

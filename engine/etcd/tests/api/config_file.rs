@@ -18,15 +18,15 @@ fn yaml_values_parse_as_they_do_in_etcd() {
     for text in [
         "name: a",
         "NAME: 'a'",
-        "name: b\nname: a",
-        "name: a\nName: b",
+        "name:\nname: a",
+        "name: a\nName: 'a'",
         "\u{feff}---\r\nname: a # note\r\n...\r\n",
-        "name: a\n---\nname: b\n",
-        "name: a\n---\n[",
+        "name: a\n---\n# nothing\n---\n",
+        "name: a # no\u{a0}break\nx: 'no\u{a0}break'",
         "{\n\t\"name\": \"a\",\n\t\"log-outputs\": [\n\t\t\"stderr\"\n\t]\n}\n",
         "x: &x a\nname: *x",
         "x: &x {name: b}\n<<: *x\nname: a",
-        "x: &x {name: a}\nname: b\n<<: *x",
+        "x: &x {name: a}\ndata-dir: b\n<<: *x",
         "x: &x {name: a}\nz: &z {name: b}\n<<: [*x, *z]",
         "name: !!str a\nmine: {deep: [{er: 1}]}",
         "name:\ta",
@@ -48,6 +48,37 @@ fn yaml_values_parse_as_they_do_in_etcd() {
     for number in ["8.589934592e+09", "8_589_934_592", "0x200000000"] {
         let flags = read(format!("quota-backend-bytes: {number}"), "").unwrap();
         assert_eq!(flags.get("quota-backend-bytes"), Ok(Some(8_i64 << 30)));
+    }
+}
+
+#[test]
+fn file_that_would_lose_a_setting_is_refused_with_the_line() {
+    let demand = "client-transport-security:\n  client-cert-auth: true\n";
+    let again = "line 3: client-transport-security is set again, which would drop its value of \
+                 line 1";
+    for (rest, cause) in [
+        ("client-transport-security:\n  cert-file: a\n", again),
+        ("client-transport-security:\n", again),
+        ("<<: {client-transport-security: {cert-file: a}}", again),
+        (
+            "  client-cert-auth: false",
+            "line 3: client-cert-auth is set again",
+        ),
+        (
+            "  Client-Cert-Auth: false",
+            "line 3: Client-Cert-Auth is set again",
+        ),
+        ("---\nname: a", "line 3: a second document"),
+        ("---\n---\nname: a", "line 4: a second document"),
+        ("...\nname: a", "a second document"),
+        ("---\n[", "line"),
+        ("name:\u{a0}a", "line 3: the line has a no-break space"),
+        (
+            "\u{a0}\u{a0}\u{a0}\u{a0}trusted-ca-file: a",
+            "line 3: the line has a no-break space",
+        ),
+    ] {
+        assert_has(&read([demand, rest].concat(), "").err().expect(rest), cause);
     }
 }
 
