@@ -318,6 +318,36 @@ fn peers_present_their_client_cert_and_reject_disallowed_names_and_revoked_certs
 }
 
 #[test]
+fn invalid_allowed_host_name_is_not_blamed_on_the_revocation_list() {
+    let members = Members::new(1, "--client-crl-file crl --peer-crl-file crl").secured();
+    Authority::of(&members);
+    for side in ["client", "peer"] {
+        let words = format!("{} --{side}-cert-allowed-hostname a..b", members.words(0));
+        let refusal = members.run(&words).unwrap_err();
+        assert_has(&refusal, r#""a..b" is not a valid host name"#);
+        assert!(!refusal.contains("crl"), "{refusal}");
+    }
+}
+
+#[test]
+fn peer_whose_certificate_lacks_the_allowed_host_name_is_refused_for_that_name() {
+    let flags = "--peer-crl-file crl --peer-cert-allowed-hostname peer.example";
+    let mut members = Members::new(2, flags)
+        .detection(FailureDetection::Fixed)
+        .secured();
+    Authority::of(&members).revoke(&[9]);
+    (0..2).for_each(|member| members.start(member));
+    let refusal = members.wait_for("the refusal", || {
+        let is_refusal = |line: &&str| line.contains("names no allowed host");
+        members.log(0).lines().find(is_refusal).map(str::to_owned)
+    });
+    assert!(
+        !refusal.contains("revo") && !refusal.contains("crl"),
+        "{refusal}"
+    );
+}
+
+#[test]
 fn certificate_common_name_does_not_authenticate_without_client_cert_auth() {
     let mut members = Members::new(1, "--bcrypt-cost=4").secured();
     members.flags += " --client-cert-auth=false";
