@@ -62,8 +62,7 @@ enum Command {
     },
     /// Write one moment of an archive as a snapshot file for `restore` or etcdutl
     Extract(extract::ExtractArgs),
-    /// Copy the keys and leases of a running cluster into an empty etcd, with new revisions. It
-    /// does not copy users and roles
+    /// Copy the keys and leases of a running cluster into an empty etcd, with new revisions
     Export {
         #[command(flatten)]
         source: Source,
@@ -73,6 +72,9 @@ enum Command {
         /// Accept a target whose revision is below that of the source. Restart all clients then
         #[arg(long)]
         allow_lower_revisions: bool,
+        /// Accept that the users and roles of the source are not copied, and protect no key there
+        #[arg(long)]
+        drop_auth: bool,
     },
     /// Stop all writes of a cluster until `etcdctl alarm disarm`, so that a backup misses none
     Freeze(Endpoint),
@@ -102,13 +104,17 @@ struct Source {
     /// A client URL of one member
     #[arg(long, value_name = "URL")]
     from: String,
-    /// Copy the store as it is now, and do not wait until its writers have stopped
+    /// Copy the store as it is now, for a trial, and miss all later writes. Implies --no-freeze
     #[arg(long)]
     no_wait: bool,
     /// Stop the writers with the alarm CORRUPT once the copy has caught up. After a success the
     /// source stays frozen
     #[arg(long, conflicts_with = "no_wait")]
     freeze: bool,
+    /// Leave the source writable, and finish when it has not changed for 3 s. Stop its writers
+    /// yourself, because any later write is lost
+    #[arg(long, conflicts_with = "freeze")]
+    no_freeze: bool,
     #[command(flatten)]
     access: Access,
 }
@@ -122,19 +128,23 @@ impl Source {
         )
     }
 
-    /// Runs the copy operation `work` with the stop condition that `--no-wait` and `--freeze`
-    /// select.
+    /// Runs the copy operation `work` with the stop condition that the flags select.
     async fn run_copy(
         &self,
         work: impl AsyncFnOnce(StopCondition<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
+        if self.no_wait {
+            return work(StopCondition::AtOnce).await;
+        }
+        if self.no_freeze {
+            return work(StopCondition::Quiet).await;
+        }
         if !self.freeze {
-            return work(if self.no_wait {
-                StopCondition::AtOnce
-            } else {
-                StopCondition::Quiet
-            })
-            .await;
+            return Err(format!(
+                "a write that {} accepts after the copy would be lost. Add --freeze to block its \
+                 writes at the end of the copy, or --no-freeze if you stop its writers yourself",
+                self.from
+            ));
         }
         let freeze = WriteFreeze::prepare_and_print_undo(&self.from, &self.access);
         freeze
@@ -167,9 +177,12 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
             source,
             to,
             allow_lower_revisions,
+            drop_auth,
         } => {
-            (source.run_copy(async |end| export(&source, end, &to, allow_lower_revisions).await))
-                .await
+            (source.run_copy(async |end| {
+                export(&source, end, &to, allow_lower_revisions, drop_auth).await
+            }))
+            .await
         }
         Command::Extract(args) => return extract::extract(&args, &|_, _| Ok(())),
         Command::Freeze(endpoint) => freeze_cluster_writes(&endpoint).await,
@@ -235,6 +248,7 @@ async fn export(
     end: StopCondition<'_>,
     to: &str,
     allows_lower: bool,
+    drop_auth: bool,
 ) -> Result<(), String> {
     let from = source.access.connect(&source.from).await?;
     let target = source.access.connect(to).await?;
@@ -246,11 +260,14 @@ async fn export(
         .map_err(unreadable)?
         .revision;
     (export::check_target(&target, revision, allows_lower).await).map_err(refused)?;
-    if users::has_users_or_roles(&from).await.unwrap_or(true) {
-        eprintln!(
-            "warning: export does not copy users and roles. `etcdctl snapshot save` keeps them: \
-             see \"Move out\" in docs/etcd-migration.md"
-        );
+    // Only a source with authentication refuses to list its users.
+    if !drop_auth && users::has_users_or_roles(&from).await.unwrap_or(true) {
+        return Err(format!(
+            "export cannot copy the users and roles of {}, so they would not protect the keys in \
+             {to}. Move with a snapshot, which keeps them (see \"Move out\" in \
+             docs/etcd-migration.md), or add --drop-auth",
+            source.from
+        ));
     }
     let store = copy::copy(&from, end).await.map_err(unreadable)?;
     (export::export(&store, &target, allows_lower).await).map_err(refused)?;

@@ -103,7 +103,7 @@ fn an_import_keeps_revisions_and_an_export_keeps_leases() {
         Members::new(1, "").started(),
     );
     old.session(0).fill(300, 10);
-    new.run(&format!("import --from {} file", old.url(0)))
+    new.run(&format!("import --no-freeze --from {} file", old.url(0)))
         .unwrap();
     new.run("restore file --data-dir m0.etcd").unwrap();
     let new = new.started();
@@ -124,6 +124,28 @@ fn an_import_keeps_revisions_and_an_export_keeps_leases() {
     assert_has(&export("--allow-lower-revisions").unwrap_err(), "302 keys");
     last.session(0)
         .run("ttl {ID: 7, keys: true} => {grantedTTL: 600, keys: [b]}");
+}
+
+#[test]
+fn transfer_that_could_lose_writes_or_logins_needs_a_flag_and_changes_nothing_without_it() {
+    let (old, target) = (filled_cluster(), Members::new(1, "").started());
+    let (from, to) = (old.url(0), target.url(0));
+    let import = format!("import --from {from} file");
+    let export = format!("export --allow-lower-revisions --from {from} --to {to}");
+    for words in [&import, &export] {
+        let refusal = old.run(words).unwrap_err();
+        assert_has(&refusal, "Add --freeze");
+        assert_has(&refusal, "or --no-freeze");
+    }
+    assert!(!fs::exists(old.path("file")).unwrap());
+
+    old.session(0).run("RoleAdd {name: readers}");
+    let refusal = old.run(&format!("{export} --freeze")).unwrap_err();
+    assert_has(&refusal, "add --drop-auth");
+    target.session(0).run("get {key: a, end: z} => {count: ~}");
+    old.session(0).run("puts c");
+    old.run(&format!("{export} --freeze --drop-auth")).unwrap();
+    target.session(0).run("get {key: a, end: z} => {count: 3}");
 }
 
 #[test]

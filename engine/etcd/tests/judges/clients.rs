@@ -64,7 +64,10 @@ fn store_is_imported_under_writes_and_exported_again() {
     source.fill(500, 100);
     let mut import = ours.spawn_tool(
         "import",
-        &mut ours.command(&ours.program, &format!("import --from {} file", old.url(0))),
+        &mut ours.command(
+            &ours.program,
+            &format!("import --no-freeze --from {} file", old.url(0)),
+        ),
     );
     old.wait_for("its progress", || {
         source.run("puts a");
@@ -94,7 +97,7 @@ fn store_is_imported_under_writes_and_exported_again() {
     new.flags += " --data-dir raised";
     let new = new.started();
     ours.run(&format!(
-        "export --from {} --to {}",
+        "export --no-freeze --from {} --to {}",
         ours.url(0),
         new.url(0)
     ))

@@ -157,7 +157,7 @@ fn import_copies_users_unless_drop_auth_is_set_and_fails_on_concurrent_auth_chan
     for words in ["put a 1", "user add root:secret", "auth enable"] {
         etcdctl(&old, words);
     }
-    let import = |more| format!("import --from {} {more}", old.url(0));
+    let import = |more| format!("import --no-freeze --from {} {more}", old.url(0));
     assert_has(&new.run(&import("file")).unwrap_err(), "--user");
     let dropped = new.run(&import("bare --user root:secret --no-wait --drop-auth"));
     assert!(!dropped.unwrap().contains("users"));
