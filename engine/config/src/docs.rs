@@ -61,8 +61,10 @@ The file has Java's `.properties` format. It must be encoded in UTF-8, or in UTF
 byte-order mark. A byte of another encoding, such as Latin-1, is ignored in a comment, and is an
 error in a setting. The same applies to the files of users, ACLs and client settings.
 
-- A key with an empty value counts as not set.
-- Quotes, and a `#` after a value, are part of the value.
+- A key with an empty value counts as not set. An empty `authorizer.class.name` is refused if other
+  keys configure ACLs.
+- Quotes, a `#` after a value, and variables such as `$HOME` are part of the value. They are refused
+  in a rack, in the name of a new quorum, and in a data directory that does not exist.
 - A path may begin with `~/`, which stands for `$HOME`.
 - A relative path is resolved against the working directory, as in Kafka, and causes a warning.
 - Some keys also have an older name from the drafts of KIP-595. A file may use both names if their

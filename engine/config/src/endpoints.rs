@@ -17,6 +17,12 @@ pub enum ValueFault {
         /// The address with the missing or invalid port.
         text: String,
     },
+    /// The authorizer is empty, although other settings configure ACLs.
+    #[error("it would turn off the ACLs that other keys configure. If you mean that, remove it")]
+    EmptyAuthorizer,
+    /// A data directory does not exist, and its name has quotes, a comment or a variable.
+    #[error("no directory has this name. If you mean it, create the directory first")]
+    UnlikelyDirectory,
     /// An address lacks a required host.
     #[error("{text:?} has no host")]
     NoHost {

@@ -126,7 +126,8 @@ fn redacted_value(key: &str, value: &str) -> String {
 
 /// Returns a hint if `value` contains quotes, a trailing comment or a variable, all of which
 /// `.properties` files take literally.
-pub(crate) fn literal_syntax_hint(value: &str) -> Option<&'static str> {
+#[must_use]
+pub fn literal_syntax_hint(value: &str) -> Option<&'static str> {
     if value.starts_with(['"', '\'', '“', '‘']) {
         Some("Quotes are part of the value: remove them")
     } else if value.contains(" #") || value.contains("\t#") {

@@ -292,11 +292,13 @@ keys! {
          this key does not need `controller.quorum.voters`. The addresses may also belong to \
          observers or to a load balancer. If none of these servers knows the leader, the node also \
          asks the voters that it already knows.";
-    FOUNDING = "quorum.founding", Kind::OneOf(&["majority", "all"]), Value("majority"),
+    FOUNDING = "quorum.founding", Kind::OneOf(&["majority", "all"]),
+        Derived("`all`, but `majority` for `quorate server`"),
         "How many of the initial voters must be running, with empty directories, to bootstrap a \
          new quorum. With `all`, the first leader writes their directory ids into the log, and a \
-         node that later starts with an empty directory is only an observer. Set the same value on \
-         all initial voters. `quorate start` always uses `all`.";
+         node that later starts with an empty directory is only an observer. With `majority`, \
+         voters that format their own directories bootstrap a second quorum if most of them lose \
+         their disks. Set the same value on all initial voters. `quorate start` always uses `all`.";
     NEW_ADDRESSES = "internal.quorum.new.addresses", Kind::Bool, Value("false"),
         "Only for tests. It states that no quorum has ever used the addresses of these voters, so \
          the empty voter with the lowest id starts an election without listening for one first.";
@@ -307,8 +309,9 @@ keys! {
         "A name that prevents a node from joining the wrong quorum when two voter lists share an \
          address. With `quorate start` or in an embedded node, a node with an empty directory \
          joins only a quorum of the same name. The quorum stores the name at bootstrap, or as soon \
-         as all voters are configured with it. Later changes have no effect.";
-    RACK = "broker.rack", Kind::Text("any text of at most 255 bytes"), Derived("none"),
+         as all voters are configured with it. Later changes have no effect. A new quorum refuses \
+         a name with quotes, a comment or an unexpanded variable.";
+    RACK = "broker.rack", Kind::Text("a name of at most 255 bytes"), Derived("none"),
         "The rack or availability zone of this node. Consumers that name the same rack \
          [read from this node](clients.md#read-from-the-nearest-node) instead of a leader in \
          another rack. The rack has no effect on elections or commits.";

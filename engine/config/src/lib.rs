@@ -34,7 +34,7 @@ pub use endpoints::{
     ValueFault, is_wildcard, parse_endpoint, parse_first_voters, parse_remote, parse_remotes,
     parse_voters,
 };
-pub use error::ConfigError;
+pub use error::{ConfigError, literal_syntax_hint};
 pub use listeners::Listener;
 
 use quorate_properties::{decode_properties, entries};

@@ -4,7 +4,7 @@
 //! so that one message lists all problems of a file, in the order in which the keys are read.
 
 use crate::endpoints::{self, ValueFault, parse_remotes, parse_voters};
-use crate::error::{ConfigError, ErrorCollector};
+use crate::error::{ConfigError, ErrorCollector, literal_syntax_hint};
 use crate::keys::{self, Key};
 use crate::listeners::{self, DefaultAdvertisedHosts, Listener};
 use crate::values::{ConfigValues, parse_value};
@@ -145,8 +145,9 @@ impl Reader<'_> {
         let allows_any_file_system = self.bool(&keys::ANY_FILE_SYSTEM);
         let skips_bootstrap_wait = self.bool(&keys::NEW_ADDRESSES);
         let is_scratch_quorum = self.bool(&keys::SCRATCH);
-        self.read(|values| values.check_length(&keys::RACK, RACK_BYTES_MAX));
-        let bootstrap_needs_all_voters = self.choice(&keys::FOUNDING, FOUNDING_CHOICES);
+        self.read(check_rack);
+        let bootstrap_needs_all_voters =
+            self.is_set(&keys::FOUNDING) && self.choice(&keys::FOUNDING, FOUNDING_CHOICES);
         let election_timeout_ms = self.int(&keys::ELECTION_TIMEOUT);
         let fetch_timeout_ms = self.int(&keys::FETCH_TIMEOUT);
         let pins_cpus_automatically =
@@ -419,6 +420,16 @@ fn check_process_roles(values: &ConfigValues) -> Result<(), ConfigError> {
     }
 }
 
+/// Refuses a rack that no consumer would name, because it has kept quotes or a comment.
+fn check_rack(values: &ConfigValues) -> Result<(), ConfigError> {
+    match values.string_value(&keys::RACK)? {
+        Some(rack) if rack.len() > RACK_BYTES_MAX || literal_syntax_hint(rack).is_some() => {
+            Err(values.invalid_value_error(&keys::RACK, None))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn read_leader_priorities(values: &ConfigValues) -> Result<Vec<(NodeId, i32)>, ConfigError> {
     let parse = |item: &str| {
         let (id, priority) = item.split_once(':')?;
@@ -444,17 +455,20 @@ fn read_leader_priorities(values: &ConfigValues) -> Result<Vec<(NodeId, i32)>, C
 }
 
 fn read_log_dir(values: &ConfigValues) -> Result<PathBuf, ConfigError> {
-    if let Some(dir) = values.string_value(&keys::METADATA_LOG_DIR)? {
-        return Ok(with_home(Path::new(dir)));
-    }
-    match values.string_value(&keys::LOG_DIRS)? {
-        Some(dirs) if dirs.contains(',') => Err(values.invalid_value_error(&keys::LOG_DIRS, None)),
-        Some(dir) => Ok(with_home(Path::new(dir))),
-        None => Err(both_keys_missing_error(
-            values,
-            &keys::LOG_DIRS,
-            &keys::METADATA_LOG_DIR,
-        )),
+    let key = match values.explicit_entry(&keys::METADATA_LOG_DIR) {
+        Some(_) => &keys::METADATA_LOG_DIR,
+        None => &keys::LOG_DIRS,
+    };
+    let missing = || both_keys_missing_error(values, &keys::LOG_DIRS, &keys::METADATA_LOG_DIR);
+    let text = values.string_value(key)?.ok_or_else(missing)?;
+    let dir = with_home(Path::new(text));
+    if key.name == keys::LOG_DIRS.name && text.contains(',') {
+        Err(values.invalid_value_error(key, None))
+    } else if literal_syntax_hint(text).is_some() && !dir.exists() {
+        // The node would create this directory, and keep its data outside of the intended volume.
+        Err(values.invalid_value_error(key, Some(ValueFault::UnlikelyDirectory)))
+    } else {
+        Ok(dir)
     }
 }
 

@@ -14,6 +14,9 @@ use quorate_security::{ListenerSettings, NodeSettings};
 use quorate_wire::ListenerKind;
 use std::path::Path;
 
+/// The keys that have an effect only with an authorizer.
+const ACL_KEYS: [&keys::Key; 3] = [&keys::SUPER_USERS, &keys::ALLOW_EVERYONE, &keys::ACLS_FILE];
+
 const AUTHORIZER_CHOICES: &[(&str, bool)] = &[(
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     true,
@@ -59,12 +62,7 @@ pub(super) fn read_security(
         .split(';');
     let super_users = super_users.map(str::trim).filter(|user| !user.is_empty());
     let rules_file = path(&keys::ACLS_FILE, "acls.txt");
-    let has_rules = match faults.value_or_default(values.string_value(&keys::AUTHORIZER)) {
-        None => false,
-        Some(_) => {
-            faults.value_or_default(values.parse_choice(&keys::AUTHORIZER, AUTHORIZER_CHOICES))
-        }
-    };
+    let has_rules = faults.value_or_default(has_authorizer(values));
     // Only the range is checked here. Each listener reads the value where it is used.
     faults.value_or_default(values.required_int::<u64>(&keys::MAX_REAUTH));
     let mut security = values.security_settings();
@@ -81,6 +79,19 @@ pub(super) fn read_security(
         super_users: super_users.map(str::to_owned).collect(),
         allows_without_rule: faults.value_or_default(values.bool_value(&keys::ALLOW_EVERYONE)),
         takes_plain_peers: faults.value_or_default(values.bool_value(&keys::PLAINTEXT_PEERS)),
+    }
+}
+
+/// Returns whether ACLs are on. An empty authorizer among other ACL settings is refused, because it
+/// usually comes from an unset variable of a template, and would give every client all permissions.
+fn has_authorizer(values: &ConfigValues) -> Result<bool, ConfigError> {
+    let is_set = |key: &keys::Key| values.explicit_entry(key).is_some();
+    if is_set(&keys::AUTHORIZER) {
+        values.parse_choice(&keys::AUTHORIZER, AUTHORIZER_CHOICES)
+    } else if values.is_empty(&keys::AUTHORIZER) && ACL_KEYS.into_iter().any(is_set) {
+        Err(values.invalid_value_error(&keys::AUTHORIZER, Some(ValueFault::EmptyAuthorizer)))
+    } else {
+        Ok(false)
     }
 }
 

@@ -413,6 +413,42 @@ fn value_in_latin1_is_refused_with_its_place_and_is_not_printed() {
 }
 
 #[test]
+fn rack_with_quotes_a_comment_or_a_variable_is_refused_with_the_cause() {
+    for (rack, cause) in [
+        ("\"zone-b\"", "Quotes"),
+        ("zone-b # east", "comment"),
+        ("${ZONE}", "Variables"),
+    ] {
+        let message = message(with(&format!("broker.rack={rack}")));
+        assert!(
+            message.contains(":7: broker.rack") && message.contains(cause),
+            "{message}"
+        );
+    }
+    assert_eq!(
+        with("broker.rack=hall 2/rack#7").unwrap().rack.unwrap(),
+        "hall 2/rack#7"
+    );
+}
+
+#[test]
+fn data_directory_with_a_comment_is_refused_unless_it_exists() {
+    let parent = tempfile::tempdir().unwrap();
+    let dir = parent.path().join("data # the volume");
+    let read = || parse_with_line("log.dirs", &format!("log.dirs={}", dir.display()));
+    assert!(message(read()).contains("move a comment"));
+    fs::create_dir(&dir).unwrap();
+    assert_eq!(read().unwrap().log_dir, dir);
+}
+
+#[test]
+fn empty_authorizer_is_refused_only_if_other_keys_configure_acls() {
+    with("authorizer.class.name=\nsuper.users=").unwrap();
+    let message = message(with("authorizer.class.name=\nsuper.users=User:admin"));
+    assert!(message.contains("would turn off the ACLs"), "{message}");
+}
+
+#[test]
 fn switches_and_names_reach_their_fields() {
     let switches = |config: &ServerConfig| {
         [

@@ -23,7 +23,7 @@ pub(super) struct ConfigValues {
 }
 
 /// Returns a warning with the effective path if a path setting is relative or looks mistyped. This
-/// cannot be an error, because any text is a valid path.
+/// cannot be an error, because a node may already keep its files there.
 fn suspicious_path_warning(
     file: &Path,
     Property { key, value, line }: &Property,
@@ -292,16 +292,11 @@ impl ConfigValues {
         }
     }
 
-    /// Checks that the value of `key` has at most `bytes_max` bytes.
-    pub(super) fn check_length(
-        &self,
-        key: &'static Key,
-        bytes_max: usize,
-    ) -> Result<(), ConfigError> {
-        match self.string_value(key)? {
-            Some(text) if text.len() > bytes_max => Err(self.invalid_value_error(key, None)),
-            _ => Ok(()),
-        }
+    /// Returns whether `key` is written with an empty value.
+    pub(super) fn is_empty(&self, key: &Key) -> bool {
+        self.entries
+            .get(key.name)
+            .is_some_and(|entry| entry.value.is_empty())
     }
 
     /// Builds the error for a missing required key.

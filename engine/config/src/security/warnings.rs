@@ -85,8 +85,7 @@ fn unused_setting_warnings(values: &ConfigValues, settings: &NodeSettings) -> Ve
         warn(entry, &format!("a listener with SASL needs {own}"));
     }
     if settings.rules_file.is_none() {
-        let keys = [&keys::SUPER_USERS, &keys::ALLOW_EVERYONE, &keys::ACLS_FILE];
-        for entry in keys
+        for entry in super::ACL_KEYS
             .into_iter()
             .filter_map(|key| values.explicit_entry(key))
         {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use quorate_client::{AppendError, Appender, Client, Committed, KeyError};
 use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
+use quorate_properties::decode_text;
 use quorate_raft::Offset;
 use quorate_wire::ListenerKind;
 use std::collections::VecDeque;
@@ -32,7 +33,7 @@ const INPUT_BATCH_LINES_MAX: usize = 1024;
 const CHANNEL_CAPACITY: usize = 4;
 
 /// The lines that one read from standard input has completed.
-type InputLines = io::Result<Vec<Vec<u8>>>;
+type InputLines = Result<Vec<Vec<u8>>, CliError>;
 
 /// The offsets of committed lines, each with the time that its commit took.
 type CommittedOffsets = Vec<(Offset, Duration)>;
@@ -45,7 +46,7 @@ pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
     let (output, commits) = channel(CHANNEL_CAPACITY);
     thread::Builder::new()
         .name("append-input".into())
-        .spawn(move || forward_input_lines(io::stdin().lock(), &lines))?;
+        .spawn(move || forward_input_lines(io::stdin().lock(), args.raw, &lines))?;
     let printer = thread::Builder::new()
         .name("append-output".into())
         .spawn(move || print_offsets(commits))?;
@@ -97,7 +98,7 @@ impl AppendCommand<'_> {
     }
 
     /// Pushes lines until the input ends or the appender stops, and reports commits meanwhile.
-    async fn submit_input_lines(&mut self, appender: &mut Appender) -> io::Result<()> {
+    async fn submit_input_lines(&mut self, appender: &mut Appender) -> Result<(), CliError> {
         loop {
             let lines = match self.next_event(appender).await {
                 Event::Committed(committed) => {
@@ -263,23 +264,23 @@ fn print_offsets(mut channel: Receiver<CommittedOffsets>) -> Option<(Offset, io:
     None
 }
 
-fn forward_input_lines(input: impl Read, chunks: &Sender<InputLines>) {
+/// Sends the lines of `input` until it ends. An error also discards the lines that were read with
+/// the faulty one, so that a small file is refused as a whole.
+fn forward_input_lines(input: impl Read, is_raw: bool, chunks: &Sender<InputLines>) {
     let mut input = BufReader::with_capacity(64 << 10, input);
     let mut chunk = Vec::new();
-    let mut has_warned = false;
-    for number in 1u64.. {
+    for number in 1.. {
         let line = match next_line(&mut input) {
-            Ok(Some(line)) => line,
             Ok(None) => return,
+            // An oversized line may be cut inside a character, and is refused for its size.
+            Ok(Some(line)) if is_raw || line.len() > BATCH_BYTES_MAX => Ok(line),
+            Ok(Some(line)) => text_of_line(&line).ok_or(CliError::LineNotText { number }),
+            Err(error) => Err(error.into()),
+        };
+        let line = match line {
+            Ok(line) => line,
             Err(error) => return drop(chunks.blocking_send(Err(error))),
         };
-        if !has_warned && let Some((found, tool)) = detect_bom_or_cr(&line) {
-            has_warned = true;
-            tracing::warn!(
-                "line {number} of the input has {found}. The records keep these bytes. If the \
-                 input is text, convert it with {tool} first"
-            );
-        }
         chunk.push(line);
         let may_block = !input.buffer().contains(&b'\n');
         let is_complete = may_block || chunk.len() == INPUT_BATCH_LINES_MAX;
@@ -293,16 +294,13 @@ fn forward_input_lines(input: impl Read, chunks: &Sender<InputLines>) {
     }
 }
 
-/// Detects a byte-order mark or carriage return, and returns its description and a tool that
-/// removes it. The bytes are not stripped, because records may be binary.
-fn detect_bom_or_cr(line: &[u8]) -> Option<(&'static str, &'static str)> {
-    match line {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(("the byte-order mark of UTF-16", "dos2unix")),
-        [0xef, 0xbb, 0xbf, ..] => Some(("a byte-order mark", "dos2unix")),
-        [text @ .., _] if text.contains(&b'\r') => Some(("a carriage return inside", "mac2unix")),
-        [.., b'\r'] => Some(("a carriage return at its end", "dos2unix")),
-        _ => None,
-    }
+/// Returns a line without its byte-order mark and final carriage return, or `None` if it is not
+/// one line of UTF-8 text. UTF-16 is refused, because the input is split at single bytes.
+fn text_of_line(line: &[u8]) -> Option<Vec<u8>> {
+    let line = str::from_utf8(line).ok()?;
+    let text = decode_text(line.as_bytes(), |text| vec![(1, text.to_owned())]).ok()?;
+    let text = text.strip_suffix('\r').unwrap_or(&text);
+    (!text.contains('\r')).then(|| text.into())
 }
 
 /// Reads a line without its newline, or returns `None` at the end of the input. An oversized line
@@ -372,10 +370,10 @@ mod tests {
     fn complete_input_lines_are_forwarded_before_a_blocking_read() {
         let (sender, mut chunks) = channel(100);
         let mut next = || chunks.try_recv().ok().map(Result::unwrap);
-        forward_input_lines(&b"1\n2\n3"[..], &sender);
+        forward_input_lines(&b"1\n2\n3"[..], false, &sender);
         assert_eq!(next().unwrap(), [b"1", b"2"]);
         assert_eq!(next().unwrap(), [b"3"]);
-        forward_input_lines(&[b'\n'; INPUT_BATCH_LINES_MAX + 1][..], &sender);
+        forward_input_lines(&[b'\n'; INPUT_BATCH_LINES_MAX + 1][..], false, &sender);
         assert_eq!(next().unwrap().len(), INPUT_BATCH_LINES_MAX);
         assert_eq!(next().unwrap().len(), 1);
         assert_eq!(next(), None);

@@ -531,8 +531,8 @@ The command prints the offset of each record as soon as it is committed, which m
 of the voters has flushed it. Input from a pipe or a file is sent several lines at a time. Even if
 the leader fails, each line is appended exactly once and in order.
 
-A record contains every byte of its line except the line feed, so convert Windows line endings with
-dos2unix first.
+The input is UTF-8 text, with the line endings of Unix or Windows. Neither they nor a byte-order
+mark are stored. Other input is refused, unless you add --raw.
 
 After Ctrl-C or SIGTERM, the command waits up to 5 s for the lines in flight, and reports the line
 at which to resume.
@@ -549,6 +549,9 @@ pub(super) struct AppendArgs {
     /// Commit all lines as one batch, so that readers see all of them or none
     #[arg(long)]
     pub atomic: bool,
+    /// Accept any bytes, and store every byte of a line except its line feed
+    #[arg(long)]
+    pub raw: bool,
 }
 
 #[derive(Debug, Args)]
@@ -626,6 +629,9 @@ pub(super) struct SaveArgs {
     /// Exit with 0 although the backup lacks the quorum's users and ACLs
     #[arg(long)]
     pub without_users: bool,
+    /// Overwrite FILE even if it is not an earlier backup of this quorum
+    #[arg(long)]
+    pub replace: bool,
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Show progress on standard error even if it is not a terminal

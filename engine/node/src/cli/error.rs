@@ -48,6 +48,9 @@ pub enum CliError {
     /// Standard input contained no password.
     #[error("standard input has no password. Pass the password as one line on standard input")]
     NoPassword,
+    /// The password has whitespace at one end, which is nearly always an accident.
+    #[error("the password begins or ends with a space, which is easy to miss. Remove the space")]
+    PaddedPassword,
     /// The password on standard input could not be decoded.
     #[error("cannot read the password from standard input: {0}")]
     PasswordEncoding(#[from] quorate_properties::EncodingError),
@@ -98,6 +101,16 @@ pub enum CliError {
     /// An input line exceeds the maximum batch size.
     #[error("line {number} is too long: a batch can have at most {BATCH_BYTES_MAX} bytes")]
     LineTooLong {
+        /// The line number, starting at 1.
+        number: usize,
+    },
+    /// An input line of `append` is not text, and `--raw` was not given.
+    #[error(
+        "line {number} is not a line of UTF-8 text, so the lines without a printed offset are not \
+         committed. Save the input as UTF-8 with LF or CRLF line endings, or add --raw to store \
+         its bytes unchanged"
+    )]
+    LineNotText {
         /// The line number, starting at 1.
         number: usize,
     },

@@ -122,8 +122,8 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
             .iter()
             .try_for_each(ensure_bootstrap_servers_stopped)?;
     }
-    if loss_warning.is_some() && !args.yes && io::stdin().is_terminal() {
-        prompt_for_confirmation()?;
+    if loss_warning.is_some() && !args.yes {
+        confirm_loss()?;
     }
     if best.surviving_log.previous_recovery_log_start != Some(successor.log_start)
         || best.has_new_identity
@@ -170,7 +170,15 @@ fn print_line(line: impl Display) -> Result<(), Failure> {
     printed.map_err(|error| Failure::Refused(format!("cannot print the plan: {error}")))
 }
 
-fn prompt_for_confirmation() -> Result<(), Failure> {
+/// Fails unless the operator confirms at a terminal that committed records may be lost.
+fn confirm_loss() -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::Refused(
+            "committed records may be lost, and there is no terminal to confirm that, so nothing \
+             was changed. Give the directories of all survivors, or add --yes to accept the loss"
+                .to_owned(),
+        ));
+    }
     let question = "Committed records may be lost. Continue? [y/N] ";
     io::stderr().write_all(question.as_bytes())?;
     let mut line = String::new();

@@ -250,13 +250,19 @@ fn read_password() -> Result<String, CliError> {
         tcsetattr(&input, OptionalActions::Now, shown).map_err(io::Error::from)?;
         writeln!(io::stderr())?;
     }
-    let first_line = |text: &str| text.split('\n').next().unwrap_or_default().to_owned();
+    let first_line = |text: &str| {
+        text.split(['\r', '\n'])
+            .next()
+            .unwrap_or_default()
+            .to_owned()
+    };
     let text = decode_text(&read?, |text| vec![(1, first_line(text))])?;
-    let line = first_line(&text);
-    let password = line.trim_end_matches('\r');
+    let password = first_line(&text);
     if password.is_empty() {
         Err(CliError::NoPassword)
+    } else if password.trim() != password {
+        Err(CliError::PaddedPassword)
     } else {
-        Ok(password.to_owned())
+        Ok(password)
     }
 }

@@ -16,7 +16,9 @@ use quorate_format::wall_clock::unix_ms;
 use quorate_format::{BatchHeader, StateMachineBatch};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_security::BackupAccessSummary;
-use quorate_storage::{Backup, SnapshotContents, derived_state_in_snapshot, inspect_snapshot};
+use quorate_storage::{
+    Backup, FileDisk, SnapshotContents, derived_state_in_snapshot, inspect_snapshot, open_snapshot,
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -102,6 +104,9 @@ async fn try_write_backup(
 ) -> Result<Option<BackupSource>, CliError> {
     let now_ms = unix_ms();
     let source = BackupSource::read(client, now_ms).await?;
+    if !args.replace {
+        check_replaceable(file, &source)?;
+    }
     let mut backup = source.metadata.clone().begin_backup(file, now_ms)?;
     backup.set_quorum_epoch(source.epoch);
     match copy_batches(args, &source, client, &mut backup).await {
@@ -111,6 +116,25 @@ async fn try_write_backup(
             failed.map(|_| None)
         }
     }
+}
+
+/// Fails if `file` has content other than an earlier backup of `source`. A scheduled save must not
+/// replace the only backup of a lost quorum with one of the empty quorum at its address. A restored
+/// quorum has a new cluster id too, but it continues the data.
+fn check_replaceable(file: &Path, source: &BackupSource) -> Result<(), CliError> {
+    if !fs::metadata(file).is_ok_and(|found| found.is_file() && found.len() > 0) {
+        return Ok(());
+    }
+    let own = &source.metadata.cluster_id;
+    let cause = match open_snapshot(&FileDisk, file).map(|info| info.cluster_id) {
+        Ok(Some(id)) if id == *own || source.is_restored => return Ok(()),
+        Ok(Some(id)) => format!("is a backup of cluster {id}, but this is cluster {own}"),
+        _ => "exists, and is not a readable backup".to_owned(),
+    };
+    Err(invalid_request(format!(
+        "{} {cause}. Name another file, or add --replace to overwrite it",
+        file.display()
+    )))
 }
 
 /// Copies the batches that `args` select, and returns the end of the backup, or `None` if the

@@ -66,6 +66,10 @@ fn tilde_expands_to_the_home_directory_and_a_relative_path_gets_a_warning() -> T
     let mut voter = fixed_voter().configure()?;
     // Release 0.2.0 created directories that were literally named `~`.
     fs::create_dir_all(dir.path().join("~/old"))?;
+    // Names like these are refused unless the directory exists.
+    for name in ["\"data\"", "$HOME/data"] {
+        fs::create_dir_all(dir.path().join(name))?;
+    }
     for (value, place, warning) in [
         ("~/new", "home/new", None),
         ("~/old", "~/old", Some("working directory")),
@@ -108,24 +112,53 @@ fn cluster_id_may_begin_with_a_dash_but_must_not_be_a_flag() -> TestResult {
     Ok(())
 }
 
+fn utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
 #[test]
-fn append_preserves_bom_and_crlf_and_reports_the_first_such_line() -> TestResult {
+fn append_reads_windows_text_and_stores_other_bytes_only_with_raw() -> TestResult {
     let voter = voter().start()?;
-    for (input, warning) in [
-        ("a\nb\r\nc\r\n", "line 2 of the input has a carriage return"),
-        ("\u{feff}d\n", "line 1 of the input has a byte-order mark"),
+    let dir = scratch_dir();
+    let append = |words: &[&str], input: &[u8]| {
+        let path = dir.path().join("input");
+        fs::write(&path, input).expect("an input file");
+        let mut command = voter.client(words);
+        command.stdin(fs::File::open(path).expect("an input file"));
+        command.output().expect("a process")
+    };
+    for (input, line) in [
+        (utf16("\u{feff}one\r\ntwo\r\n"), 1),
+        (utf16("\u{feff}\none\n"), 1),
+        (utf16("one\ntwo\n"), 1),
+        (b"one\rtwo\r".to_vec(), 1),
+        (b"one\nf\xfcr\n".to_vec(), 2),
     ] {
-        let said = run(voter.client(&["append"]), input, WAIT_TIMEOUT).stderr;
-        assert!(
-            said.contains(warning) && said.matches("of the input").count() == 1,
-            "{said}"
-        );
+        for words in [&["append"][..], &["append", "--atomic"]] {
+            let refused = append(words, &input);
+            let said = String::from_utf8(refused.stderr)?;
+            assert_eq!(refused.status.code(), Some(1), "{said}");
+            assert!(
+                said.contains(&format!("line {line} is not")) && said.contains("--raw"),
+                "{said}"
+            );
+        }
     }
+    assert!(
+        append(&["append"], "\u{feff}für\r\n\r\nb".as_bytes())
+            .status
+            .success()
+    );
+    assert!(
+        append(&["append", "--raw"], b"\xff\xfe\0\r\n")
+            .status
+            .success()
+    );
     let values: Vec<_> = read_all(&voter.bootstrap())
         .into_iter()
         .filter_map(|one| one.value)
         .collect();
-    assert_eq!(values, ["a", "b\r", "c\r", "\u{feff}d"].map(str::as_bytes));
+    assert_eq!(values, ["für".as_bytes(), b"", b"b", b"\xff\xfe\0\r"]);
     Ok(())
 }
 
@@ -141,7 +174,6 @@ fn password_file_is_decoded_or_refused_but_never_misread() -> TestResult {
         command.stdin(fs::File::open(path).expect("a password file"));
         command.output().expect("a process")
     };
-    let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
     let marked = "\u{feff}sésame\r\n";
     for saved in [
         "sésame".into(),
@@ -155,6 +187,7 @@ fn password_file_is_decoded_or_refused_but_never_misread() -> TestResult {
     }
     for (saved, cause) in [
         (b"s\xe9same\n".to_vec(), "not valid UTF-8"),
+        (b"sesame \r\n".to_vec(), "ends with a space"),
         (utf16("sesame\n"), "UTF-16 without a byte-order mark"),
     ] {
         let said = String::from_utf8(add_user(&saved).stderr)?;

@@ -128,7 +128,7 @@ fn wiped_majority_bootstraps_no_second_quorum_and_the_survivor_recovers() -> Tes
     (1..=3).for_each(|id| nodes.kill(id));
     let dir = nodes.dir(3).display().to_string();
     let config = format!("{dir}/commands.properties");
-    let recover = ["recover", "--dir", &dir, "--config", &config];
+    let recover = ["recover", "--yes", "--dir", &dir, "--config", &config];
     nodes.run_client(&recover).expect_success();
     (1..=3).for_each(|id| nodes.start(id));
     assert_eq!(nodes.get("color"), "blue");

@@ -577,7 +577,7 @@ fn documented_maintenance_restore_and_recovery_steps_work() -> TestResult {
     let [recover, move_aside, start, describe, reassign] =
         steps(REPAIR, "If the majority is lost for good");
     voters.iter_mut().for_each(Machine::stop);
-    let printed = voters[0].run(&recover);
+    let printed = voters[0].run(&format!("{} --yes", recover.trim_end()));
     assert!(
         printed.contains("node 1 is the only voter now"),
         "{printed}"

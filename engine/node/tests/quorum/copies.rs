@@ -66,6 +66,7 @@ fn cloned_directory_without_an_address_file_starts_only_after_recovery() -> Test
     let dir = dir.display().to_string();
     let recover = [
         "recover",
+        "--yes",
         "--dir",
         &dir,
         "--config",

@@ -75,7 +75,7 @@ fn copy_of_a_running_node_needs_recovery_to_start_and_corrupt_copies_are_rejecte
         );
         assert!(
             !nodes
-                .run_client(&["recover", "--dir", &dir])
+                .run_client(&["recover", "--yes", "--dir", &dir])
                 .status
                 .success()
         );
@@ -104,7 +104,7 @@ fn copy_of_a_running_node_needs_recovery_to_start_and_corrupt_copies_are_rejecte
         assert!(read_files(&log)? == copy, "the files have changed");
         for _ in 0..2 {
             nodes
-                .run_client(&["recover", "--dir", &dir, "--offset-gap=1000"])
+                .run_client(&["recover", "--yes", "--dir", &dir, "--offset-gap=1000"])
                 .expect_success();
         }
         nodes.start(1);

@@ -91,6 +91,8 @@ fn second_recovery_with_more_directories_picks_the_longest_original_log() -> Tes
         &[2],
         &[LOSS_WARNING, "voters 1, 3", "nothing was changed"],
     );
+    let piped = quorate(&arguments(&voters, &[2], &[]), "y\n", WAIT_TIMEOUT);
+    assert_refused(&piped, &["nothing was changed", "add --yes"]);
     let declined = recover_at_terminal(&voters, &[2], "n\n");
     assert_eq!(declined.status.code(), Some(1), "{declined:?}");
     assert!(declined.stdout.contains("Continue?"), "{declined:?}");
@@ -253,7 +255,7 @@ fn consumer_ahead_of_the_recovered_log_receives_every_new_record() -> TestResult
     assert!(commit_offset(voters.port(voters.leader()?.leader_id), "g", 1).is_none());
     let position = leave_2_behind(&mut voters)?;
     let config = voters.config(2).display().to_string();
-    let said = recover(&voters, &[2], &["--config", &config]).expect_success();
+    let said = recover(&voters, &[2], &["--yes", "--config", &config]).expect_success();
     assert!(said.contains(LOSS_WARNING), "{said}");
 
     // Simulate an interruption while the new files are being moved into place.
@@ -268,7 +270,7 @@ fn consumer_ahead_of_the_recovered_log_receives_every_new_record() -> TestResult
         &["was interrupted. Run it again"],
     );
     assert_refused(&recover(&voters, &[2], &["--plan"]), &["interrupted"]);
-    let said = recover(&voters, &[2], &["--config", &config]).expect_success();
+    let said = recover(&voters, &[2], &["--yes", "--config", &config]).expect_success();
     assert!(said.contains("completed an interrupted run"), "{said}");
     assert!(!log.join("before-recover-2").exists());
     quorate(&["log", "verify", &log.to_string_lossy()], "", WAIT_TIMEOUT).expect_success();
@@ -392,7 +394,7 @@ fn assert_recovers(name: &str, harm: impl Fn(&Path) -> io::Result<()>) -> TestRe
         assert!(file.exists() || is_killed, "{name}");
         harm(&file)?;
         let config = voter.config(1).display().to_string();
-        recover(&voter, &[1], &["--config", &config]).expect_success();
+        recover(&voter, &[1], &["--yes", "--config", &config]).expect_success();
         voter.restart(1)?;
         assert_eq!(read_all(&voter.bootstrap()).len(), 3, "{name} {is_killed}");
     }

@@ -519,8 +519,42 @@ fn snapshot_save_follows_symlinks_and_rejects_a_concurrent_save_to_the_same_file
     );
     assert_eq!(fs::read(&file)?, b"old");
     other.unlock()?;
-    save(&voters, &link);
+    run_client(
+        &voters,
+        &["snapshot", "save", "--replace", &link.to_string_lossy()],
+    );
     assert!(link.is_symlink() && fs::read(&file)? != b"old" && !lock.exists());
+    Ok(())
+}
+
+#[test]
+fn snapshot_save_overwrites_only_a_backup_of_its_own_or_of_a_restored_quorum() -> TestResult {
+    let (mut own, other) = (
+        fixed_voter().start()?,
+        fixed_voter().cluster_id("other").start()?,
+    );
+    let dir = scratch_dir();
+    let [backup, notes] = ["backup", "notes"].map(|name| dir.path().join(name));
+    own.append("one\n")?;
+    // A script may have created the file with `mktemp`.
+    fs::write(&backup, "")?;
+    save(&own, &backup);
+    save(&own, &backup);
+    fs::write(&notes, "notes")?;
+    for (file, cause) in [
+        (&backup, "this is cluster other"),
+        (&notes, "not a readable backup"),
+    ] {
+        let before = fs::read(file)?;
+        let command = other.client(&["snapshot", "save", &file.to_string_lossy()]);
+        assert_refused(&run(command, "", WAIT_TIMEOUT), &[cause, "--replace"]);
+        assert_eq!(fs::read(file)?, before);
+    }
+    let before = fs::read(&backup)?;
+    restore(&mut own, &backup)?;
+    own.append("two\n")?;
+    save(&own, &backup);
+    assert_ne!(fs::read(&backup)?, before);
     Ok(())
 }
 

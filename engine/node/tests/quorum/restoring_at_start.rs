@@ -165,7 +165,7 @@ fn two_wiped_voters_wait_for_an_unreachable_third_and_keep_its_newer_records() -
         .to_string();
     let dir = nodes.dir(3).display().to_string();
     nodes
-        .run_client(&["recover", "--dir", &dir, "--config", &config])
+        .run_client(&["recover", "--yes", "--dir", &dir, "--config", &config])
         .expect_success();
     start_from(&mut nodes, &ALL, &backup);
     promote(&nodes, &[1, 2]);

@@ -100,6 +100,17 @@ pub enum ServerError {
         /// The underlying error.
         source: io::Error,
     },
+    /// The node would bootstrap a quorum with a name that was probably not meant.
+    #[error(
+        "a new quorum cannot have the name {name:?}. {cause}. If a quorum with this name exists, \
+         start its other voters before this one"
+    )]
+    MistypedName {
+        /// The configured name.
+        name: String,
+        /// What is wrong with the name, and how to correct it.
+        cause: &'static str,
+    },
     /// A voter set in the log has a missing address or a duplicate id.
     #[error(
         "the log has a voter set at offset {offset} that this release cannot read. Start the node \

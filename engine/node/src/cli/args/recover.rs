@@ -8,8 +8,8 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Stop all nodes first, and pass the data directory of every surviving node. The command picks the
-directory with the most records, and reports whether committed records may be missing. If so, and if
-it runs in a terminal, it asks for confirmation. The old log is kept next to the new one.
+directory with the most records, and reports whether committed records may be missing. If so, it
+asks for confirmation, and needs --yes without a terminal. The old log is kept next to the new one.
 
 The other directories are not changed, but no node may ever start on their old data again. Empty
 those directories, and then add their nodes to the recovered quorum.

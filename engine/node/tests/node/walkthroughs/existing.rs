@@ -88,7 +88,7 @@ fn documented_static_voter_restore_upgrade_and_recovery_steps_work() -> TestResu
 
     let [recover] = steps(EXISTING, "Recover from the loss of a majority");
     voters.iter_mut().for_each(Machine::stop);
-    let printed = voters[0].run(&recover);
+    let printed = voters[0].run(&format!("{} --yes", recover.trim_end()));
     assert!(
         printed.contains("node 1 is the only voter now"),
         "{printed}"

@@ -15,7 +15,7 @@ pub(super) fn copy_elsewhere(original: &mut Started) -> TestResult<Started> {
 fn recover(nodes: &Started) -> String {
     let dir = format!("--dir={}", nodes.dir(1).display());
     let config = format!("--config={}/commands.properties", nodes.dir(1).display());
-    let words = ["recover", &dir, &config, "--assume-stopped"];
+    let words = ["recover", "--yes", &dir, &config, "--assume-stopped"];
     quorate(&words, "", WAIT_TIMEOUT).expect_success()
 }
 

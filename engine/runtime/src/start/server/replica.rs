@@ -3,8 +3,10 @@
 use super::{Node, ServerError, random_source_error, random_u64};
 use crate::loops::raft_loop::state::StateMachineHost;
 use crate::start::opened::{LoadedState, write_history_file};
+use crate::start::other_quorum::find_bootstrapped_voter;
 use crate::start::warnings::warn_of_quorum_name_mismatch;
 use quorate_config::format::FormatError;
+use quorate_config::literal_syntax_hint;
 use quorate_raft::{
     DirectoryId, Introduction, LogState, NodeId, Outputs, Raft, ReplicaKey, StartOptions,
     StoredState, VotersRecord, hash_quorum_name, new_process_start_id,
@@ -30,6 +32,7 @@ impl Node {
         let dir = self.config.topic_dir();
         let snapshot = self.load_snapshot_producer_state(opened.log.snapshot.take())?;
         let state = self.take_raft_state(&mut opened)?;
+        self.check_name_of_new_quorum(&state)?;
         let start_options = self.start_options(&state, opened.log_incarnation_id)?;
         let introduction = start_options.introduction.clone();
         let config = self.raft_config(now.instant.0 ^ now.wall_ms.unsigned_abs());
@@ -107,6 +110,22 @@ impl Node {
             epoch_checksums: checksums,
             holders: mem::take(&mut opened.voter_processes),
         })
+    }
+
+    /// Refuses to bootstrap a quorum whose name has kept quotes or a comment, because a stored name
+    /// cannot change. A quorum that has such a name already still needs it on its empty nodes.
+    fn check_name_of_new_quorum(&self, state: &StoredState) -> Result<(), ServerError> {
+        let may_bootstrap = (self.config.is_voter() || !state.voters.is_empty())
+            && state.history.history_id.id == 0
+            && state.history.quorum_name_hash == 0
+            && state.log.start_offset == state.log.end_offset;
+        if let Some(name) = self.config.quorum_name.clone().filter(|_| may_bootstrap)
+            && let Some(cause) = literal_syntax_hint(&name)
+            && find_bootstrapped_voter(&self.config, &self.node_security.peers()).is_none()
+        {
+            return Err(ServerError::MistypedName { name, cause });
+        }
+        Ok(())
     }
 
     /// Describes this process to the Raft core. `disk` identifies the disk in its start id.
