@@ -198,7 +198,7 @@ fn handle_request_line(
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
     let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
-    let config = config.format_if_empty().found_with_all();
+    let config = config.format_if_empty();
     let node = Node::start(config, Controller::default())?;
     let own = node.clone();
     thread::spawn(move || run_control_loop(&own));

@@ -27,7 +27,7 @@ impl StateMachine for Counter {
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
     let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
-    let node = Node::start(config.format_if_empty().found_with_all(), Counter(0))?;
+    let node = Node::start(config.format_if_empty(), Counter(0))?;
     for line in io::stdin().lines() {
         println!("{:?}", node.propose(line?).wait().map(|done| done.output));
     }

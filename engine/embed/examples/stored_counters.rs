@@ -222,7 +222,7 @@ fn main() -> AppResult<()> {
     let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
     let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
     let state = Counters::open(&format!("counters-{}.redb", arg(1)?))?;
-    let node = Node::start(config.format_if_empty().found_with_all(), state)?;
+    let node = Node::start(config.format_if_empty(), state)?;
     for line in io::stdin().lines() {
         match handle_request_line(&node, &line?) {
             Ok(response) => println!("{response}"),

@@ -4,7 +4,7 @@ use super::directory::EmptyDirectoryAction;
 use super::free_port::PortReservation;
 use super::recovery::RecoveryOptions;
 use quorate_config::sources::Sources;
-use quorate_config::{ServerConfig, parse_remote};
+use quorate_config::{ServerConfig, keys, parse_remote};
 use quorate_state::Error;
 use std::path::{Path, PathBuf, absolute};
 
@@ -61,9 +61,8 @@ impl Config {
     /// `1@host1:7001,2@host2:7001,3@host3:7001`. The node listens only on its own address in that
     /// list.
     ///
-    /// A majority bootstraps the quorum, unless the nodes [wait for all
-    /// voters](Self::found_with_all). Once all have been up at the same time, the voter set is
-    /// stored in the log and the list only supplies addresses.
+    /// The quorum begins when all of these voters run with empty directories. It stores the voter
+    /// set in its log, and from then on the list only supplies addresses.
     ///
     /// A sole voter may use port 0 to get a free port on each start.
     pub fn new(dir: impl AsRef<Path>, id: i32, voters: &str) -> Self {
@@ -104,7 +103,7 @@ impl Config {
             .set("controller.quorum.bootstrap.servers", others.join(","))
     }
 
-    /// Uses a server configuration file, with a server's defaults.
+    /// Uses a server configuration file, with a server's defaults except for `quorum.founding`.
     pub fn from_file(path: impl AsRef<Path>) -> Self {
         Self::from_optional_file(Some(path.as_ref().to_owned()), None)
     }
@@ -117,9 +116,9 @@ impl Config {
 
     /// Creates the log if the directory has none. An existing log is left unchanged.
     ///
-    /// With [`found_with_all`](Self::found_with_all), this is safe on every start. Otherwise use it
-    /// only on a node's first start, because a majority of empty initial voters bootstraps a new
-    /// quorum if it finds none within 2 s.
+    /// This is safe on every start, because a voter that has lost its disk returns as an observer.
+    /// With `quorum.founding=majority`, use it only on a node's first start: a majority of empty
+    /// initial voters then bootstraps a new quorum if it finds none within 2 s.
     pub fn format_if_empty(self) -> Self {
         Self {
             empty_directory_action: EmptyDirectoryAction::Format,
@@ -129,11 +128,12 @@ impl Config {
 
     /// Bootstraps a new quorum only when all voters in [`Config::new`] are running and empty. A
     /// node that later starts with an empty directory is only an observer, even if a majority has
-    /// lost its disks. Call this on all initial voters.
+    /// lost its disks.
     ///
-    /// Equivalent to `quorum.founding=all`.
+    /// Equivalent to `quorum.founding=all`. That is the default, so this call only overrides a
+    /// configuration file or an earlier [`set`](Self::set).
     pub fn found_with_all(self) -> Self {
-        self.set("quorum.founding", "all")
+        self.set(keys::FOUNDING.name, "all")
     }
 
     /// Names the quorum, for example `production`. An empty node then never joins a quorum with a
@@ -243,6 +243,9 @@ impl Config {
 
     pub(super) fn load_and_validate(mut self) -> Result<ValidatedConfig, String> {
         self.argument_error.take().map_or(Ok(()), Err)?;
+        if self.setting_sources.get(&keys::FOUNDING)?.is_none() {
+            self = self.found_with_all();
+        }
         let mut reserved_port = None;
         if let Some((id, host)) = self.voter_awaiting_port.take() {
             let port = PortReservation::reserve(&host)?;

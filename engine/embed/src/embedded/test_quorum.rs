@@ -59,7 +59,6 @@ impl<S: StateMachine> TestQuorum<S> {
         let config = |id: i32| {
             let mut config = Config::new(dir.path().join(id.to_string()), id, &list)
                 .format_if_empty()
-                .found_with_all()
                 .set("log.dirs.any.file.system", true)
                 .set("internal.metadata.log.segment.bytes", 1 << 20);
             config.has_ephemeral_ports = true;

@@ -1,4 +1,4 @@
-//! Tests bootstrap with `found_with_all`, with port 0, and through `TestQuorum`.
+//! Tests bootstrap with all voters, with port 0, and through `TestQuorum`.
 
 #![allow(clippy::disallowed_methods)] // the delay is an input, and blocks no event loop
 
@@ -72,7 +72,7 @@ fn a_sole_voter_takes_a_free_port_at_each_start() {
 fn bootstrap_requiring_all_voters_does_not_create_a_second_quorum() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     let start = |id| {
-        let config = quorum.config(id).format_if_empty().found_with_all();
+        let config = quorum.config(id).format_if_empty();
         Node::start(config, counter(None)).unwrap()
     };
     let assert_no_leader = |nodes: &[Node<Counter>]| {

@@ -20,8 +20,10 @@ fn new_voters_bootstrap_separately_despite_listing_another_quorums_address() {
     assert_eq!(nodes.each_ref().map(add), [1, 2, 3]);
     production.wait_for_bootstrap(0..3);
     let voters = (staging.voters()).replace(&staging.address(2), &production.address(2));
-    let copies =
-        [0, 1].map(|id| start(Config::new(staging.dir(id), id.into(), &voters), "staging"));
+    let copies = [0, 1].map(|id| {
+        let config = Config::new(staging.dir(id), id.into(), &voters);
+        start(config.set("quorum.founding", "majority"), "staging")
+    });
     assert_eq!(add(&copies[0]), 1);
     assert_eq!(count(&nodes[2]), 3);
 }
@@ -46,4 +48,28 @@ fn quorum_name_becomes_permanent_once_all_voters_configure_it() {
     let nodes = [(0, "later"), (1, "later"), (2, "ours")];
     let nodes = nodes.map(|(id, name)| start(quorum.config(id), name));
     assert_eq!(add(&nodes[2]), 7);
+}
+
+#[test]
+fn name_with_quotes_or_a_comment_bootstraps_no_quorum_but_an_existing_one_keeps_it() {
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
+    for (name, cause) in [("\"ours\"", "Quotes"), ("ours # production", "comment")] {
+        let config = quorum.config(0).format_if_empty().name(name);
+        let refusal = Node::start(config, counter(None)).unwrap_err().to_string();
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+    let nodes = quorum.start_all();
+    assert_eq!(add(&nodes[0]), 1);
+    drop(nodes);
+
+    // An unnamed quorum stores any name that all its voters have.
+    let start_named = |id| start(quorum.config(id), "\"ours\"");
+    let nodes = [0, 1, 2].map(start_named);
+    wait_for("the name", || {
+        (0..3).all(|id| has_name(&quorum, id)).then_some(())
+    });
+    drop(nodes);
+    std::fs::remove_dir_all(quorum.dir(2)).unwrap();
+    let nodes = [0, 1, 2].map(start_named);
+    assert_eq!(add(&nodes[2]), 2);
 }

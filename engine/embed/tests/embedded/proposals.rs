@@ -35,7 +35,7 @@ fn proposals_of_a_follower_apply_once_and_in_order_across_a_leadership_transfer(
 
 #[test]
 fn a_majority_starts_a_quorum_and_a_minority_commits_nothing() {
-    let quorum = Quorum::of(3).with_bootstrap_wait();
+    let quorum = Quorum::of(3).with_bootstrap_wait().founded_by_majority();
     let first = quorum.start(0, None);
     let brief = Proposal {
         timeout: Duration::from_millis(200),

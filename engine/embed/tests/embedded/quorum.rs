@@ -120,6 +120,7 @@ pub struct Quorum {
     new_voters: Mutex<BTreeSet<u16>>,
     /// The voter that has an admin listener, if any.
     admin_voter: Option<u16>,
+    is_founded_by_majority: bool,
     /// The distance from a relay's port to the port of the node behind it, or 0 without relays.
     relay_distance: u16,
 }
@@ -139,6 +140,7 @@ impl Quorum {
             },
             new_voters: Mutex::new((0..voters).collect()),
             admin_voter: None,
+            is_founded_by_majority: false,
             relay_distance: 0,
         }
     }
@@ -165,6 +167,12 @@ impl Quorum {
     pub fn with_bootstrap_wait(mut self) -> Self {
         self.new_voters = Mutex::default();
         self.detection(FailureDetection::Default)
+    }
+
+    /// Lets a majority of the voters bootstrap the quorum.
+    pub fn founded_by_majority(mut self) -> Self {
+        self.is_founded_by_majority = true;
+        self
     }
 
     /// Gives voter `id` an admin listener on [`Self::admin_address`].
@@ -208,6 +216,9 @@ impl Quorum {
         if self.new_voters.lock().unwrap().remove(&id) {
             let (key, value) = SKIP_BOOTSTRAP_WAIT;
             config = config.set(key, value);
+        }
+        if self.is_founded_by_majority {
+            config = config.set("quorum.founding", "majority");
         }
         if self.admin_voter == Some(id) {
             config = config.set("admin.listener", self.admin_address());

@@ -199,7 +199,7 @@ fn rolling_restore_bootstraps_only_one_quorum_even_if_repeated() {
 /// Nodes 1 and 2 have never run at the same time, so the voters are still fixed.
 #[test]
 fn wiped_voter_in_join_mode_elects_no_leader() {
-    let quorum = Quorum::of(3).with_bootstrap_wait();
+    let quorum = Quorum::of(3).with_bootstrap_wait().founded_by_majority();
     let first = quorum.start(0, None);
     let second = quorum.start(1, None);
     assert_eq!((add(&first), count(&second)), (1, 1));
@@ -230,7 +230,7 @@ fn wiped_voter_in_join_mode_elects_no_leader() {
 
 #[tokio::test]
 async fn initial_voter_that_never_started_can_be_replaced() {
-    let quorum = Quorum::of(3).with_bootstrap_wait();
+    let quorum = Quorum::of(3).with_bootstrap_wait().founded_by_majority();
     let first = quorum.start(0, None);
     let second = quorum.start(1, None);
     let later = Node::start(quorum.joining(3), counter(None)).unwrap();
@@ -250,7 +250,7 @@ fn voters_that_all_get_new_addresses_find_each_other() {
     let moved = Quorum::of(3);
     let start = |id: u16, at: &Quorum| {
         let config = Config::new(quorum.dir(id), id.into(), &at.voters());
-        Node::start(config.format_if_empty().found_with_all(), counter(None)).unwrap()
+        Node::start(config.format_if_empty(), counter(None)).unwrap()
     };
     for (round, at) in [(1, &quorum), (2, &moved)] {
         let nodes = [0, 1, 2].map(|id| start(id, at));

@@ -97,12 +97,22 @@ impl ClusterConfig {
             .or(stored.as_ref().map(|first| first.name.clone()))
             .unwrap_or("default".to_owned());
         let is_first_start = stored.is_none();
-        let wanted = flags.get_list::<Url>("initial-advertise-peer-urls")?;
-        let wanted = wanted.and_then(|all| all.into_iter().next());
+        let advertised = flags
+            .get_list::<Url>("initial-advertise-peer-urls")?
+            .unwrap_or_default();
         let mut given = flags
             .parse_value("initial-cluster", parse_initial_cluster)?
             .unwrap_or_default();
         let listed = given.remove(&member_name);
+        // The initial members bootstrap only if they all use the same address for each of them.
+        let is_listed = |url: &&Url| {
+            Some(url.wildcard_to_loopback()) == listed.as_ref().map(Url::wildcard_to_loopback)
+        };
+        let wanted = advertised
+            .iter()
+            .find(is_listed)
+            .or(advertised.first())
+            .cloned();
         let configured_peer_urls = given.values().cloned().collect();
         let mut stored_flags = match stored {
             Some(first) => first,
@@ -131,11 +141,7 @@ impl ClusterConfig {
         }
         if let (Some(wanted), Some(listed)) = (&wanted, &listed)
             && is_first_start
-            && !(flags
-                .get_list::<Url>("initial-advertise-peer-urls")?
-                .iter()
-                .flatten())
-            .any(|url| url.wildcard_to_loopback() == listed.wildcard_to_loopback())
+            && !is_listed(&wanted)
         {
             return Err(format!(
                 "--initial-advertise-peer-urls has {wanted}, but --initial-cluster has {listed}"
@@ -269,7 +275,7 @@ impl ClusterConfig {
         let all = BTreeMap::from_iter(others.chain(own));
         let all = all
             .iter()
-            .map(|(id, url)| format!("{id}@{}", url.address()));
+            .map(|(id, url)| format!("{id}@{}", url.wildcard_to_loopback().address()));
         Vec::from_iter(all).join(",")
     }
 

@@ -172,7 +172,7 @@ fn starting_member_delays_http2_settings_until_it_can_serve() {
     waiting.0.set_nonblocking(true).unwrap();
     assert_eq!(waiting.next().unwrap_err().kind(), ErrorKind::WouldBlock);
     waiting.0.set_nonblocking(false).unwrap();
-    members.start(1);
+    (1..3).for_each(|member| members.start(member));
     waiting.0.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     assert_eq!(waiting.next().unwrap().0, SETTINGS);
 }

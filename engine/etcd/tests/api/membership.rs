@@ -1,7 +1,7 @@
 //! Tests of the membership RPCs, of `--force-new-cluster`, and of changing a member's name or URL.
 
 use crate::common::assert_has;
-use crate::common::members::{Members, id};
+use crate::common::members::{FOUND_WITH_MAJORITY, Members, id};
 use crate::common::script::Session;
 use quorate_testbed::FailureDetection;
 use serde_json::Value;
@@ -142,7 +142,7 @@ fn member_removed_while_down_exits_without_serving() {
 
 #[test]
 fn an_initial_member_that_never_ran_is_listed_and_can_be_removed() {
-    let mut members = Members::new(3, "").detection(FailureDetection::Fixed);
+    let mut members = Members::new(3, FOUND_WITH_MAJORITY).detection(FailureDetection::Fixed);
     (0..2).for_each(|member| members.start(member));
     let mut session = members.session(0);
     let absent = i64::from_str_radix(&id(2).to_string(), 16).unwrap();
@@ -395,7 +395,7 @@ fn force_new_cluster_succeeds_once_the_other_members_have_stopped() {
 
 #[test]
 fn member_reports_that_its_peers_belong_to_another_cluster() {
-    let mut members = Members::new(3, "")
+    let mut members = Members::new(3, FOUND_WITH_MAJORITY)
         .detection(FailureDetection::Default)
         .started();
     members.kill_all();

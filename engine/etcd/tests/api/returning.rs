@@ -1,7 +1,7 @@
 //! Tests of members that return empty, after their removal, too early or too late.
 
-use crate::common::assert_has;
 use crate::common::members::Members;
+use crate::common::{assert_has, pause};
 use crate::membership::{add, join, own_id, wipe};
 use quorate_testbed::FailureDetection;
 
@@ -14,7 +14,6 @@ fn three() -> Members {
 #[test]
 fn health_gated_rollout_can_wipe_every_member_in_turn() {
     let mut members = three();
-    members.wait_for_log(0, "Set quorum.founding=all");
     members.session(0).run("puts a");
     for member in 0..3 {
         members.kill(member);
@@ -24,6 +23,27 @@ fn health_gated_rollout_can_wipe_every_member_in_turn() {
     }
     members.kill(0);
     members.session(2).run("until get {key: a} => {kvs: [a]}");
+}
+
+#[test]
+fn two_emptied_members_serve_no_second_cluster_while_the_third_is_down() {
+    let mut members = three();
+    members.session(0).run("puts a");
+    members.kill_all();
+    members.shell("mv m0.etcd unmounted0; mv m1.etcd unmounted1");
+    (0..2).for_each(|member| members.start(member));
+    for member in 0..2 {
+        members.wait_for_log(member, "all its voters run (quorum.founding=all)");
+    }
+    // Elapsed time is the input: a majority would bootstrap after 2 s and one election.
+    pause(4000);
+    assert_has(&members.curl(0, "/health", ""), "RAFT NO LEADER");
+
+    members.kill(0);
+    members.shell("rm -r m0.etcd; mv unmounted0 m0.etcd");
+    members.start(0);
+    members.start(2);
+    members.session(1).run("until get {key: a} => {kvs: [a]}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::common::members::{Members, engine_flag, id};
 use crate::common::script::Session;
 use crate::common::{PROGRAM, assert_has, block_on};
+use quorate_etcd::start::cluster::ClusterConfig;
 use quorate_etcd::start::flags::Flags;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
@@ -127,8 +128,7 @@ fn member_with_peer_port_0_skips_the_bootstrap_delay_and_can_restart() {
 
 #[test]
 fn bootstrapping_members_report_which_members_they_wait_for() {
-    let mut members =
-        Members::new(3, "--quorate quorum.founding=all").detection(FailureDetection::Default);
+    let mut members = Members::new(3, "").detection(FailureDetection::Default);
     members.start(0);
     members.start(1);
     let awaited = format!("waiting for {}@127.0.0.1:{}: ", id(2), members.port(102));
@@ -279,8 +279,29 @@ fn initial_cluster_peer_url_matches_equivalent_forms_of_the_advertised_url() {
         "--initial-cluster=default=http://[0:0::01]:1",
     ];
     let flags = Flags::from_args_and_env(&words.map(String::from), std::iter::empty()).unwrap();
-    let cluster = quorate_etcd::start::cluster::ClusterConfig::from_flags(&flags, None).unwrap();
+    let cluster = ClusterConfig::from_flags(&flags, None).unwrap();
     assert_eq!(cluster.listen_peer_url.address(), "[::1]:1");
+}
+
+#[test]
+fn initial_members_agree_on_the_voters_despite_wildcards_and_several_urls() {
+    let cluster = "--initial-cluster=a=http://a:1,a=http://alias:1,b=http://0.0.0.0:2";
+    let [of_a, of_b] = [
+        ("a", "http://alias:1,http://a:1"),
+        ("b", "http://0.0.0.0:2"),
+    ]
+    .map(|(name, urls)| {
+        let words = [
+            cluster.to_owned(),
+            format!("--name={name}"),
+            format!("--initial-advertise-peer-urls={urls}"),
+        ];
+        let flags = Flags::from_args_and_env(&words, std::iter::empty()).unwrap();
+        ClusterConfig::from_flags(&flags, None)
+            .unwrap()
+            .voter_list()
+    });
+    assert_eq!(of_a, of_b);
 }
 
 #[test]

@@ -38,6 +38,9 @@ pub struct Members {
     detection: FailureDetection,
 }
 
+/// The flag with which a majority of the initial members bootstraps a cluster.
+pub const FOUND_WITH_MAJORITY: &str = "--quorate quorum.founding=majority";
+
 /// Formats an engine setting as a flag of `quorate-etcd`, with a leading space.
 pub fn engine_flag((key, value): (&str, &str)) -> String {
     format!(" --quorate {key}={value}")
@@ -175,7 +178,7 @@ impl Members {
     }
 
     /// Waits until a member has stored which cluster it belongs to. It serves clients earlier.
-    fn wait_for_bootstrap(&self, member: u16) {
+    pub fn wait_for_bootstrap(&self, member: u16) {
         let log_dir = self.path(&format!("m{member}.etcd/member/wal/{TOPIC}-0"));
         self.wait_for(&format!("member {member} finishes bootstrap"), || {
             self.cluster

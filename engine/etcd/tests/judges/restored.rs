@@ -1,6 +1,6 @@
 //! Tests of starting members on data directories that `etcdutl snapshot restore` created.
 
-use crate::common::members::Members;
+use crate::common::members::{FOUND_WITH_MAJORITY, Members};
 use crate::common::script::Session;
 use crate::common::{assert_has, block_on, output, pause};
 use crate::judges::clients::etcdctl;
@@ -201,9 +201,10 @@ fn etcd_directories_that_are_not_fresh_restores_stay_untouched() {
 }
 
 /// Starts one member of a three-member cluster for each entry of `files`. The member is restored
-/// from that snapshot, or starts with an empty directory if the entry is `None`.
+/// from that snapshot, or starts with an empty directory if the entry is `None`. A majority may
+/// bootstrap, so that only the comparison of the data keeps the members apart.
 fn started_on(files: &[Option<&String>]) -> Members {
-    let mut members = Members::new(3, "").detection(FailureDetection::Default);
+    let mut members = Members::new(3, FOUND_WITH_MAJORITY).detection(FailureDetection::Default);
     for (member, file) in (0..).zip(files) {
         file.inspect(|file| etcdutl_restore(&members, member, file, ""));
     }

@@ -1,7 +1,7 @@
 //! Tests upgrades, downgrades and mixed clusters with the last release. `.ci/release upgrades` runs
 //! them.
 
-use crate::common::members::Members;
+use crate::common::members::{FOUND_WITH_MAJORITY, Members};
 use crate::common::random::Random;
 use crate::common::script::Session;
 use crate::common::{PROGRAM, assert_has, output};
@@ -226,6 +226,32 @@ fn new_member_joins_a_leader_of_the_last_release() {
     members.flags += " --initial-cluster-state=existing";
     members.start(1);
     members.session(1).run("get {key: a} => {kvs: [a]}");
+}
+
+/// Release 0.8.0 bootstraps with a majority, and its voters stay static until all have run.
+#[test]
+fn cluster_that_began_without_its_third_member_upgrades_and_admits_that_member() {
+    let mut members = Members::new(3, FOUND_WITH_MAJORITY).detection(FailureDetection::Default);
+    members.program = last_release();
+    (0..2).for_each(|member| members.start(member));
+    members.session(0).run("until puts a");
+    members.session(1).run("until get {key: a} => {kvs: [a]}");
+    members.flags.clear();
+    PROGRAM.clone_into(&mut members.program);
+    for (member, key) in [(0, "b"), (1, "c")] {
+        members.stop(member);
+        members.start(member);
+        members.session(member).run(&format!("until puts {key}"));
+    }
+    members.kill_all();
+    (0..2).for_each(|member| members.start(member));
+    members.session(0).run("until puts d");
+
+    members.start(2);
+    members.wait_for_health(2);
+    members.wait_for_bootstrap(2);
+    members.kill(0);
+    (members.session(2)).run("until puts e \n get {key: a, end: z} => {count: 5}");
 }
 
 #[test]

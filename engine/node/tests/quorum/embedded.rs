@@ -20,7 +20,7 @@ fn run(line: &str, input: &str) -> CommandResult {
 fn recover(quorum: &Quorum) {
     run(
         &format!(
-            "recover|--dir={0}|--config={0}/commands.properties",
+            "recover|--yes|--dir={0}|--config={0}/commands.properties",
             quorum.dir(0).display()
         ),
         "",
@@ -200,7 +200,7 @@ fn state_machine_keeps_its_state_after_recovery_from_one_surviving_voter() {
 
 #[test]
 fn proposals_work_over_mutual_tls_and_fail_from_a_node_without_tls() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).founded_by_majority();
     let certs = quorum.dir(9).display().to_string();
     run(&format!("certs|--dir={certs}|--node=127.0.0.1"), "").expect_success();
     let nodes = [0, 1].map(|id| {

@@ -12,13 +12,13 @@
 //! directory may also be a copy from before the bootstrap, so its vote counts only in a unanimous
 //! election.
 //!
-//! `quorate start` uses this unanimous election, and compares the lists through a checksum in each
-//! message's stamp. A separate protocol before Raft would need its own messages, files and
-//! recovery.
+//! `quorate start` and embedded nodes use this unanimous election, and compare the lists through a
+//! checksum in each message's stamp. A separate protocol before Raft would need its own messages,
+//! files and recovery.
 //!
-//! Embedded nodes default to `BootstrapPolicy::Majority`. They begin with static voters, so that a
-//! majority can start the quorum, and the leader moves the voters into the log once it knows all
-//! their directories.
+//! Embedded nodes can choose `BootstrapPolicy::Majority`. They then begin with static voters, so
+//! that a majority can start the quorum, and the leader moves the voters into the log once it knows
+//! all their directories.
 //!
 //! `phase` has the state machine. This module feeds it with events from startup, peer messages and
 //! completed writes, and combines its phase with the log to decide on votes and the first commit.

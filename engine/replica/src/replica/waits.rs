@@ -65,7 +65,11 @@ impl Replica {
         }
         (!voters.is_empty()).then(|| {
             let voters = voters.join(",");
-            format!("waiting for {voters}: a new quorum begins when all its voters run")
+            format!(
+                "waiting for {voters}: a new quorum begins when all its voters run \
+                 (quorum.founding=all). If this node had data before, check that its volume is \
+                 mounted"
+            )
         })
     }
 

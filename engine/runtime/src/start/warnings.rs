@@ -12,7 +12,7 @@ pub(super) fn log_config_warnings(config: &ServerConfig, is_embedded: bool) {
     } else if config.is_voter() && config.voters.len() > 2 && !config.bootstrap_needs_all_voters {
         tracing::warn!(
             "if a majority of the initial voters ever start with empty directories, they can \
-             bootstrap a second cluster. Set quorum.founding=all on all of them to prevent that"
+             bootstrap a second cluster. Remove quorum.founding=majority once the cluster runs"
         );
     }
     warn_of_plaintext_listeners(config);

@@ -118,7 +118,13 @@ impl RaftLoop {
             reports.refused_nodes.push(id);
         }
         reports.log_wait_reason(now, self.quorum_member.replica.bootstrap_wait_reason(now));
+        // An application manages its own voters, and may keep the first list on purpose.
         if let Some(listed) = &reports.required_voters
+            && self
+                .quorum_member
+                .replica
+                .state_machine_descriptor()
+                .is_none()
             && is_voter_set_settled(raft)
         {
             warn_if_changed(&mut reports.last_promotion_advice, promotion_advice(raft));
