@@ -5,7 +5,7 @@ use crate::check::check_chain;
 use crate::error::{ArchiveError, MISSING};
 use crate::file::{NewFile, StoredFile};
 use crate::layout::{
-    archive_id_of, chain_directories, file_directories, files, is_later, leading_number,
+    archive_id_of, chain_directories, file_directories, files, first_file, is_later, leading_number,
 };
 use crate::manifest::{FILES_PER_DIRECTORY, Manifest};
 use crate::upkeep::{CheckPosition, SHORT_PERIOD, Upkeep};
@@ -219,12 +219,7 @@ impl ArchiveWriter {
         let is_damaged = match (head, newest) {
             (Some(head), _) => head.chain.is_err(),
             // No manifest can be read, so each file is a bad one.
-            (None, Some(chain)) if self.lost_file.is_none() => {
-                match file_directories(&self.root, &chain)?.first() {
-                    Some(directory) => !files(&self.root, directory)?.is_empty(),
-                    None => false,
-                }
-            }
+            (None, Some(chain)) if first_file(&self.root, &chain)?.is_some() => true,
             (None, _) => self.lost_file.is_some(),
         };
         if is_damaged {
