@@ -16,8 +16,8 @@
 //! |---|---|
 //! | `.commit` | the last commit |
 //! | `.probe` | the target of the writes that test whether the store honours conditions |
-//! | `.uploads/ID` | a large file that waits for its commit, or the first run's test object |
-//! | `.uploads/ID.open` | the id of a multipart upload, with which a later run can abort it |
+//! | `.staging/ID` | a large file that waits for its commit, or the first run's test object |
+//! | `.staging/ID.open` | the id of a multipart upload, with which a later run can abort it |
 
 mod client;
 mod conditions;
@@ -32,7 +32,7 @@ use crate::error::ArchiveError;
 use crate::store::{Store, Tail, Upload, old_pruning_marker};
 use bytes::Bytes;
 use client::Client;
-use multipart::{Multipart, PART_BYTES, UPLOADS_DIRECTORY};
+use multipart::{Multipart, PART_BYTES};
 use retry::Retries;
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -48,7 +48,7 @@ const COMPARED_BYTES: usize = 4096;
 struct Seen {
     /// The entity tag of `.commit`, if that exists.
     tag: Option<String>,
-    /// The entries of `.uploads`. Their runs cannot commit any more once this run has.
+    /// The temporary objects of uploads. Their runs cannot commit any more once this run has.
     uploads: Vec<String>,
 }
 
@@ -210,11 +210,7 @@ impl Store for Bucket {
             Some(commit) if !self.complete_if_needed(&commit)? => Some(commit.name),
             _ => None,
         };
-        let mut uploads = Vec::new();
-        if names.iter().any(|name| name == UPLOADS_DIRECTORY) {
-            uploads = self.client.list(UPLOADS_DIRECTORY)?;
-            uploads.retain(|entry| multipart::is_ours(entry));
-        }
+        let uploads = multipart::list(&self.client, &names)?;
         *self.seen() = Seen { tag, uploads };
         Ok(lost)
     }
@@ -301,7 +297,7 @@ impl Upload for NewObject<'_> {
         bucket.complete(&commit)?;
         bucket.check_stored(name, &self.end)?;
         let mut leftovers = take(&mut bucket.seen().uploads);
-        leftovers.extend(commit.uploaded.map(|_| commit.id));
+        leftovers.extend(commit.uploaded);
         for entry in leftovers {
             warn_of_leftover(multipart::remove(&bucket.client, &entry));
         }

@@ -8,7 +8,9 @@ use crate::error::ArchiveError;
 use bytes::Bytes;
 use object_store::multipart::{MultipartStore, PartId};
 
-pub(super) const UPLOADS_DIRECTORY: &str = ".uploads";
+const UPLOADS_DIRECTORY: &str = ".staging";
+/// Where release 0.8.0 has left its uploads. `SeaweedFS` reserves this name, and never lists it.
+const OLD_UPLOADS_DIRECTORY: &str = ".uploads";
 const RECORD_SUFFIX: &str = ".open";
 
 /// The size of each part but the last. S3 requires at least 5 MiB.
@@ -24,8 +26,21 @@ pub(super) fn upload_name(entry: &str) -> String {
     format!("{UPLOADS_DIRECTORY}/{entry}")
 }
 
-/// Returns whether an entry of `.uploads` comes from a run, and not from another program.
-pub(super) fn is_ours(entry: &str) -> bool {
+/// Returns the names of all uploads and their records, given the entries of the archive's root.
+pub(super) fn list(client: &Client, root: &[String]) -> Result<Vec<String>, ArchiveError> {
+    let mut names = Vec::new();
+    for directory in [UPLOADS_DIRECTORY, OLD_UPLOADS_DIRECTORY] {
+        if root.iter().any(|entry| entry == directory) {
+            let entries = client.list(directory)?;
+            let ours = entries.iter().filter(|entry| is_ours(entry));
+            names.extend(ours.map(|entry| format!("{directory}/{entry}")));
+        }
+    }
+    Ok(names)
+}
+
+/// Returns whether an entry comes from a run, and not from another program.
+fn is_ours(entry: &str) -> bool {
     let id = entry.strip_suffix(RECORD_SUFFIX).unwrap_or(entry);
     id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
@@ -36,7 +51,7 @@ pub(super) struct Multipart<'a> {
     client: &'a Client,
     name: String,
     id: String,
-    /// The entry of `.uploads` that has the name and the id.
+    /// The temporary object that has the name and the id.
     record: String,
     parts: Vec<PartId>,
     size: u64,
@@ -50,12 +65,12 @@ impl<'a> Multipart<'a> {
             client,
             name: name.to_owned(),
             id: client.run("write", name, |s3| s3.create_multipart(&key))?,
-            record: format!("{}{RECORD_SUFFIX}", random_id()),
+            record: upload_name(&random_id()) + RECORD_SUFFIX,
             parts: Vec::new(),
             size: 0,
         };
         let content = serde_json::to_vec(&(name, &upload.id)).expect("texts are valid JSON");
-        client.put(&upload_name(&upload.record), &content.into())?;
+        client.put(&upload.record, &content.into())?;
         // An upload must announce the checksums of its parts when it is created.
         match client.sends_checksums() == had_checksums {
             true => Ok(upload),
@@ -100,16 +115,15 @@ impl Drop for Multipart<'_> {
     fn drop(&mut self) {
         // If this fails, the record stays for the next run.
         if abort(self.client, &self.name, &self.id).is_ok() {
-            let _ = self.client.delete(&[upload_name(&self.record)]);
+            let _ = self.client.delete(&[&self.record]);
         }
     }
 }
 
-/// Removes an entry of `.uploads`, and aborts the upload that it records, if there is one.
+/// Removes a temporary object, and aborts the upload that it records, if there is one.
 pub(super) fn remove(client: &Client, entry: &str) -> Result<(), ArchiveError> {
-    let entry = upload_name(entry);
     if entry.ends_with(RECORD_SUFFIX)
-        && let Some((_, content)) = client.get(&entry)?
+        && let Some((_, content)) = client.get(entry)?
         && let Ok((name, id)) = serde_json::from_slice::<(String, String)>(&content)
     {
         abort(client, &name, &id)?;

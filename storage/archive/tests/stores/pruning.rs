@@ -117,7 +117,7 @@ fn objects_of_other_programs_are_neither_read_nor_deleted() -> TestResult {
         let (old, new) = (directory_of(&runs[0]), directory_of(&runs[3]));
         let foreign = [
             ".pruned-photos".to_owned(),
-            ".uploads/photo".to_owned(),
+            ".staging/photo".to_owned(),
             "2027-report".to_owned(),
             "photos/one".to_owned(),
             format!("{old}/00000/notes"),
@@ -129,6 +129,8 @@ fn objects_of_other_programs_are_neither_read_nor_deleted() -> TestResult {
         for name in foreign.iter().map(String::as_str).chain(odd) {
             place.request("PUT", name, "foreign");
         }
+        let leftover = format!(".staging/{:032}", 1);
+        place.request("PUT", &leftover, "the upload of a killed run");
         for (minute, expected) in [(160, vec![old]), (161, vec![])] {
             let (added, pruned) = place.update(Run::piece(minute).keeping(60))?;
             assert_eq!((added.chain, pruned), (2, expected));
@@ -136,6 +138,7 @@ fn objects_of_other_programs_are_neither_read_nor_deleted() -> TestResult {
         }
         place.assert_has(&runs[3..]);
         let objects = place.objects();
+        assert!(!objects.contains(&leftover));
         assert!(
             foreign.iter().all(|name| objects.contains(name)),
             "{objects:?}"
