@@ -35,8 +35,12 @@ pub(super) fn fetch_error_response(
     if !reader.has_skipped_records() {
         reader.partition_mut().error_code = error_for_version(ApiKey::Fetch, origin.version, error);
         if !error.is_none() && reader.replica_limit.is_some() {
-            reader.partition_mut().preferred_read_replica =
-                broker.fallback_read_node().unwrap_or(-1);
+            let (partition, node) = (reader.partition_mut(), broker.fallback_read_node());
+            partition.preferred_read_replica = node.unwrap_or(-1);
+            // kafka-python reads that field only in a response without an error.
+            if node.is_some() && origin.slot.is_kafka_python() {
+                partition.error_code = ErrorCode::NONE;
+            }
         }
     }
     fill_response_offsets(broker, replica, &mut reader);
@@ -113,9 +117,14 @@ pub(super) fn fill_response_offsets(
     if reader.wants_committed_end {
         continuity::report_committed_end(replica, reader.partition_mut());
     }
+    let is_kafka_python = reader.requester.origin.slot.is_kafka_python();
     let partition = reader.partition_mut();
     if let Some(lag_ms) = lag_ms {
         partition.report_replica_lag(lag_ms);
+        // kafka-python goes back to the leader after each response that names no replica.
+        if is_kafka_python && partition.preferred_read_replica < 0 {
+            partition.preferred_read_replica = broker.identity.node_id;
+        }
     }
     let earliest = replica.earliest_offset();
     partition.log_start_offset = end.map_or(earliest, |end| end.min(earliest));
