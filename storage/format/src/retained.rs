@@ -7,8 +7,7 @@ use crate::batch::{
 use crate::compress::compress;
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
-use crate::record::read_nullable_bytes;
-use crate::varint::{put_signed, read_zigzag_i32, read_zigzag_i64};
+use crate::varint::{put_signed, read_nullable_bytes, read_zigzag_i32, read_zigzag_i64};
 use quorate_types::Offset;
 use std::borrow::Cow;
 
@@ -327,8 +326,9 @@ fn rebase_offset_deltas(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
 /// the codec fails.
 #[must_use]
 pub fn compress_batch(batch: &[u8], codec: Codec) -> Option<Vec<u8>> {
-    let count = BatchHeader::parse(batch).ok()?.count;
     let (header, records) = batch.split_first_chunk::<BATCH_HEADER_BYTES>()?;
+    // Parsing the header would refuse a batch that fits the size limit only once it is compressed.
+    let count = i32::from_be_bytes(*header.last_chunk()?);
     let mut header = *header;
     header[22] |= match codec {
         Codec::Gzip => 1,
