@@ -2,9 +2,9 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchHeader, stamp};
 use crate::crc::crc32c;
-use crate::record::read_nullable_bytes;
 use crate::varint::{
-    put_signed, put_unsigned, read_zigzag_i32, read_zigzag_i64, signed_encoded_len,
+    put_signed, put_unsigned, read_nullable_bytes, read_zigzag_i32, read_zigzag_i64,
+    signed_encoded_len,
 };
 use quorate_types::{Epoch, Offset};
 

@@ -3,8 +3,7 @@
 //! An empty header takes two bytes in a record, and almost none once it is compressed. A list of
 //! decoded headers would take 16 to 32 times the memory of the record.
 
-use crate::record::read_nullable_bytes;
-use crate::varint::read_zigzag_i32;
+use crate::varint::{read_nullable_bytes, read_zigzag_i32};
 use bytes::{Buf, Bytes};
 use std::fmt;
 

@@ -13,7 +13,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
 use crate::headers::Headers;
-use crate::varint::{read_zigzag_i32, read_zigzag_i64};
+use crate::varint::{read_nullable_bytes, read_zigzag_i32, read_zigzag_i64};
 use quorate_types::Offset;
 
 /// One record, pointing into its batch.
@@ -142,20 +142,6 @@ impl<'a> Records<'a> {
             headers: Headers::take_from(bytes)?,
         })
     }
-}
-
-pub(crate) fn read_nullable_bytes<'a>(
-    bytes: &mut &'a [u8],
-    fault: &'static str,
-) -> Result<Option<&'a [u8]>, &'static str> {
-    let length = read_zigzag_i32(bytes).ok_or(fault)?;
-    if length == -1 {
-        return Ok(None);
-    }
-    let length = usize::try_from(length).map_err(|_| fault)?;
-    let (taken, rest) = bytes.split_at_checked(length).ok_or(fault)?;
-    *bytes = rest;
-    Ok(Some(taken))
 }
 
 #[cfg(test)]

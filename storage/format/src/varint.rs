@@ -74,6 +74,21 @@ fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
+/// Reads a byte string after its length, which is -1 for null. Fails with `fault`.
+pub(crate) fn read_nullable_bytes<'a>(
+    bytes: &mut &'a [u8],
+    fault: &'static str,
+) -> Result<Option<&'a [u8]>, &'static str> {
+    let length = read_zigzag_i32(bytes).ok_or(fault)?;
+    if length == -1 {
+        return Ok(None);
+    }
+    let length = usize::try_from(length).map_err(|_| fault)?;
+    let (taken, rest) = bytes.split_at_checked(length).ok_or(fault)?;
+    *bytes = rest;
+    Ok(Some(taken))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -189,7 +189,7 @@ impl ProducePipeline {
         }
     }
 
-    /// Handles a request with a batch that must be decompressed or rewritten.
+    /// Handles a request with a batch that is large, or must be decompressed or rewritten.
     #[inline(never)]
     fn validate_and_produce(
         &mut self,

@@ -1,5 +1,6 @@
-//! Validates the records inside compressed batches before any part of a request is appended. If the
-//! log is shared with Kafka's Raft nodes, it also converts batches to a form they can read.
+//! Validates the records inside compressed and large batches before any part of a request is
+//! appended. If the log is shared with Kafka's Raft nodes, it also converts batches to a form they
+//! can read.
 //!
 //! Every record must be validated, because one malformed record in a batch with a valid checksum
 //! would stop all consumers permanently.

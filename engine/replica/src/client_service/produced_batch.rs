@@ -3,7 +3,7 @@
 use super::context::{Context, Requester};
 use super::rejection::{BatchRejection, BatchResult};
 use crate::replica::{AppendError, ProduceError, Produced};
-use crate::work::batch_check::ValidationResults;
+use crate::work::batch_check::{ValidationResults, is_checked_ahead};
 use bytes::Bytes;
 use quorate_format::{BatchInfo, Codec, Decompressor, validate_and_detect_conditions};
 use quorate_raft::ErrorCode;
@@ -22,7 +22,7 @@ pub(super) struct WellFormed {
 pub(super) struct ProducedBatch<'a> {
     pub requester: &'a Requester,
     pub records: Bytes,
-    /// The validation results for the request's compressed batches.
+    /// The validation results for the request's compressed and large batches.
     pub validation: &'a ValidationResults,
     pub index_in_request: usize,
 }
@@ -68,14 +68,15 @@ impl ProducedBatch<'_> {
                 "zstd compression needs Produce version 7 or later",
             ));
         }
-        if info.codec != Codec::None || cx.broker.options.batch_rules.for_kraft {
+        let is_checked = is_checked_ahead(info.codec, info.count);
+        if is_checked || cx.broker.options.batch_rules.for_kraft {
             BatchRejection::from_errors(self.validation.errors_for_batch(self.index_in_request))?;
         }
         let rules = cx.replica.key_validation_rules();
         if rules.record_filter.is_some() && cx.replica.state_machine_descriptor().is_none() {
             return Err(self.rejection(ProduceError::NotReady));
         }
-        if rules.has_record_checks() && info.codec == Codec::None {
+        if rules.has_record_checks() && !is_checked {
             let decompressor = &mut Decompressor::new();
             BatchRejection::from_errors(rules.record_errors(&self.records, decompressor))?;
         }

@@ -11,6 +11,10 @@ use std::num::NonZeroU32;
 /// needs to check them.
 pub(crate) const KEYS_AND_CONDITIONS_MAX: usize = 262_144;
 
+/// The number of keys that one iteration of the raft loop hashes or indexes. A batch with more is
+/// large.
+pub(crate) const KEYS_PER_STEP: usize = 16_384;
+
 /// The bytes of long keys that count as one key. Compression could otherwise multiply their memory.
 const BYTES_PER_COUNTED_KEY: usize = 64;
 

@@ -2,7 +2,7 @@
 //! records.
 
 use super::prefix_filter::{FilterResult, RecordSelection, filter_by_key_prefix};
-use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX, KeyHasher};
+use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX, KEYS_PER_STEP, KeyHasher};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchHeader, CheckedRecords, Codec, Decompressor, for_kraft, with_max_timestamp,
@@ -116,7 +116,7 @@ pub(crate) enum BatchJobResult {
     Filter(FilterResult),
 }
 
-/// The validation results for the compressed batches of a Produce request.
+/// The validation results for the compressed and the large batches of a Produce request.
 #[derive(Debug, Default)]
 pub(crate) struct ValidationResults {
     is_validated: bool,
@@ -149,7 +149,7 @@ impl ValidationResults {
             .validate_batch(batch, bytes_max, decompressor)
             .and_then(|checked| {
                 let header = BatchHeader::parse(batch)?;
-                if header.codec() != Codec::None
+                if is_checked_ahead(header.codec(), header.count)
                     && (checked.has_condition_headers || key_rules.should_index_keys)
                 {
                     let mut keys = BatchKeys::default();
@@ -225,10 +225,12 @@ pub struct BatchRules {
 }
 
 impl BatchRules {
-    /// Returns whether a batch needs decompression or rewriting.
+    /// Returns whether a batch is large, or needs decompression or rewriting.
     #[inline(always)]
     fn must_validate(self, header: &BatchHeader) -> bool {
-        self.for_kraft || header.codec() != Codec::None || lacks_max_timestamp(header)
+        self.for_kraft
+            || is_checked_ahead(header.codec(), header.count)
+            || lacks_max_timestamp(header)
     }
 
     /// Returns `false` only if [`Self::batches_to_validate`] would return no batch.
@@ -245,7 +247,7 @@ impl BatchRules {
         })
     }
 
-    /// Returns the batches that need decompression or rewriting, with their indexes in the request.
+    /// Returns the batches that must be validated, with their indexes in the request.
     /// Batches with an invalid header are skipped, because they are rejected later.
     pub(crate) fn batches_to_validate(
         self,
@@ -268,8 +270,11 @@ impl BatchRules {
         decompressor: &mut Decompressor,
     ) -> Result<CheckedRecords, BatchError> {
         if !self.for_kraft {
+            let header = BatchHeader::parse(batch)?;
+            let is_compressed = header.codec() != Codec::None;
+            let bytes_max = if is_compressed { bytes_max } else { u64::MAX };
             let checked = decompressor.validate_and_summarize(batch, bytes_max)?;
-            if lacks_max_timestamp(&BatchHeader::parse(batch)?) {
+            if lacks_max_timestamp(&header) {
                 *batch = with_max_timestamp(batch, decompressor)?.into();
             }
             return Ok(checked);
@@ -283,6 +288,13 @@ impl BatchRules {
             has_only_tombstones: false,
         })
     }
+}
+
+/// Returns whether the records of a batch are checked and hashed before its turn to be appended,
+/// because that takes long.
+#[inline(always)]
+pub(crate) fn is_checked_ahead(codec: Codec, count: i32) -> bool {
+    codec != Codec::None || count.unsigned_abs() as usize > KEYS_PER_STEP
 }
 
 pub(crate) fn lacks_max_timestamp(header: &BatchHeader) -> bool {

@@ -34,6 +34,7 @@ impl Leader {
             support_level: ConditionSupport::On,
             expiry_start: Some(Offset(0)),
             live_keys_max,
+            ..ConditionSettings::default()
         };
         let replica = &mut harness.member.replica;
         (replica.append_condition_settings(harness.now, settings)).unwrap();
@@ -153,7 +154,12 @@ fn large_batch_is_indexed_in_steps_and_later_requests_see_all_of_it() {
     let mut leader = Leader::new(1_000_000);
     let last = LARGE_KEYS - 1;
     let last_offset = leader.harness.appended + i64::try_from(last).unwrap();
-    leader.send(0, puts(0..LARGE_KEYS, &[TTL, IF_ABSENT]));
+    let mut builder = BatchBuilder::produced();
+    builder.push_batch(&puts(0..last, &[]));
+    builder.push_batch(&puts(last..LARGE_KEYS, &[TTL, IF_ABSENT]));
+    leader.send(0, builder.build());
+    leader.run_iteration();
+    leader.run_job().expect("a worker hashes the keys");
     leader.run_iteration();
     leader.send(1, puts(last..LARGE_KEYS, &[IF_ABSENT]));
     leader.send_read(last);
@@ -176,7 +182,7 @@ fn large_batch_is_indexed_in_steps_and_later_requests_see_all_of_it() {
     assert_eq!(leader.read_offsets(), [last_offset]);
     let stats = leader.harness.member.replica.key_index_stats().unwrap();
     assert_eq!(stats.expiry_counts.renewals, 1);
-    assert_eq!(stats.expiring_key_count, LARGE_KEYS);
+    assert_eq!(stats.key_count, LARGE_KEYS);
     assert_eq!(leader.step_keys_max, STEP_KEYS);
 }
 
@@ -185,7 +191,9 @@ fn read_is_served_between_two_large_batches() {
     let mut leader = Leader::new(1_000_000);
     let first_offset = leader.harness.appended;
     leader.send(0, puts(0..STEP_KEYS + 1, &[]));
-    leader.send(0, puts(0..STEP_KEYS + 1, &[]));
+    leader.send(1, puts(0..STEP_KEYS + 1, &[]));
+    leader.run_iteration();
+    while leader.run_job().is_some() {}
     leader.send_read(0);
     leader.run_until_idle();
     assert_eq!(leader.error_codes(), [ErrorCode::NONE; 2]);
@@ -278,16 +286,12 @@ fn validation_pauses_while_waiting_requests_hold_many_keys() {
 #[test]
 fn invalid_records_are_listed_only_for_the_first_refused_batch() {
     let mut leader = Leader::new(1_000_000);
-    let Harness { member, now, .. } = &mut leader.harness;
-    let mut policy = member.replica.cleanup_policy();
-    policy.cleanup = quorate_format::Cleanup::Compact;
-    member.replica.change_policy(*now, policy).unwrap();
-    leader.run_until_idle();
-    let mut keyless = BatchBuilder::produced();
-    (0..200).for_each(|_| keyless.push(NewRecord::value(1_000, b"value")));
-    let plain = keyless.build();
-    leader.send_together([compressed(&plain), plain].into_iter());
-    leader.run_until_idle();
+    (leader.harness.member.replica).attach_state_machine(|_| false);
+    let mut builder = BatchBuilder::produced();
+    (0..200).for_each(|_| builder.push(NewRecord::value(1_000, b"value")));
+    let plain = builder.build();
+    leader.send_together(std::iter::repeat_n(compressed(&plain), 2));
+    leader.run_iteration();
     let listed = Vec::from_iter(leader.results().iter().map(|one| one.record_errors.len()));
     assert_eq!(listed, [100, 1]);
 }

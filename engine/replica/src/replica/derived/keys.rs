@@ -12,7 +12,7 @@
 
 use super::index_lag::IndexLag;
 use crate::key_index::KeyIndex;
-use crate::key_index::batch_keys::{BatchKeys, KeyHasher};
+use crate::key_index::batch_keys::{BatchKeys, KEYS_PER_STEP, KeyHasher};
 use crate::key_index::preview::{EarlierChanges, IndexSize};
 use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
 use crate::work::read_id::ReadId;
@@ -25,9 +25,6 @@ use std::ops::Range;
 
 /// Maximum decompressed size of a batch that is indexed on the raft loop.
 const INLINE_INDEXING_BYTES_MAX: u64 = 128 << 10;
-
-/// The number of keys after which a loop iteration stops indexing. A batch with more is large.
-const KEYS_PER_STEP: usize = 16_384;
 
 /// The decompressed bytes that take about as long as indexing one key.
 const DECOMPRESSED_BYTES_PER_KEY: usize = 128;
