@@ -10,7 +10,7 @@
 //! In a third of the runs, one voter is a last resort, and must never get the leadership.
 
 use crate::checkers::Violation;
-use crate::faults::settling::{DURATION, REPLACED_WITHIN, settling_scenario};
+use crate::faults::settling::{REPLACED_WITHIN, settling_scenario};
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::world::World;
@@ -25,9 +25,13 @@ const PROBATION: Nanos = 60 * S;
 /// The time for which the leadership must stay with the recovered voter.
 const OBSERVED_FOR: Nanos = 3 * PROBATION;
 
-/// The useless transfers that fit into [`DURATION`] once every voter is demoted. They come after
-/// one, two and four minutes, and then when a demotion ends.
-const USELESS_TRANSFERS_MAX: usize = 4;
+/// The time at which a defect stops following the leadership. No demotion has ended by then, so
+/// only the probation limits the transfers.
+const FOLLOWED_UNTIL: Nanos = 10 * PROBATION;
+
+/// The useless transfers that fit into that time once every voter is demoted. They come after one,
+/// two and four minutes.
+const USELESS_TRANSFERS_MAX: usize = 3;
 
 /// Returns the scenario for [`World::run_with_recovering_voters`].
 pub(crate) fn recovery_scenario(seed: u64) -> Scenario {
@@ -96,11 +100,11 @@ impl World {
     ) -> Result<(), Violation> {
         // Clients may take a while to find the new leader, which looks fast meanwhile.
         let (defect, delay) = (severe_defect(rng), rng.pick(&[S, 40 * S]));
-        while self.now < DURATION {
+        while self.now < FOLLOWED_UNTIL {
             self.run_for(delay, Self::check_last_resort)?;
             if let Some(leader) = self.leader() {
                 self.set_slow_parts(leader, defect);
-                self.run_until_replaced(leader, DURATION)?;
+                self.run_until_replaced(leader, FOLLOWED_UNTIL)?;
                 self.set_slow_parts(leader, SlowParts::default());
             }
             self.check_transfers(possible_leaders - 1 + USELESS_TRANSFERS_MAX)?;

@@ -12,7 +12,7 @@ use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::node_index_to_id;
 use quorate_raft::Epoch;
 
-pub(super) const DURATION: Nanos = 15 * 60 * S;
+const DURATION: Nanos = 15 * 60 * S;
 
 /// The time after the end of the shortest term within which a sick leader must be replaced.
 pub(super) const REPLACED_WITHIN: Nanos = 30 * S;
