@@ -301,7 +301,7 @@ fn unreadable_base_ends_its_chain_only_if_the_operator_says_so() -> TestResult {
     assert!(failed.stderr.contains("--new-base"), "{failed:?}");
     assert_eq!(archive.chains().len(), 1);
     let (renewed, _) = archive.update_through((&nodes, &minio), &["--new-base"], fate)?;
-    renewed.expect_success();
+    assert_eq!(renewed.status.code(), super::LOST_MOMENTS, "{renewed:?}");
     assert_eq!(archive.chains().len(), 2);
     Ok(())
 }

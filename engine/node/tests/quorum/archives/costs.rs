@@ -55,9 +55,10 @@ async fn restore_writes_its_backup_once_and_copy_keys_reads_only_its_keys() -> T
         100 * large[process][counter].saturating_sub(small[process][counter]) / size
     };
     let [start, scratch] = [0, 1].map(|process| [percent(process, 0), percent(process, 1)]);
-    // The node reads the records once for its key index. A scratch quorum also reads the archive.
+    // The node reads the records once for its key index. A scratch quorum also reads the archive,
+    // and begins the background check of its snapshot.
     assert!(start[0] <= 130 && start[1] <= 150, "{start:?}");
-    assert!(scratch[0] <= 130 && scratch[1] <= 300, "{scratch:?}");
+    assert!(scratch[0] <= 130 && scratch[1] <= 330, "{scratch:?}");
 
     nodes.until_done(&["delete", "--prefix", "jobs/"]);
     let (scratch, opened) = open(&archive, &[])?;
