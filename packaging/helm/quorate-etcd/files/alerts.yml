@@ -198,7 +198,10 @@ groups:
           description: See docs/retention.md#set-a-quota.
 
       - alert: QuorateKeysNearLimit
-        expr: quorate_keys > 0.9 * quorate_keys_max
+        expr: |
+          quorate_keys > 0.9 * quorate_keys_max
+          or
+          quorate_expiring_bytes > 0.9 * quorate_expiring_bytes_max
         for: 1m
         labels: {severity: warning}
         annotations:
