@@ -14,7 +14,7 @@ use super::*;
 use crate::client_service::{BatchRules, ProducerIds, ServiceOptions};
 use crate::replica::{ReplicaOptions, StoredLog};
 use bytes::Bytes;
-use quorate_format::{BatchBuilder, NewRecord};
+use quorate_format::{BatchBuilder, Decompressor, NewRecord};
 use quorate_net::Slot;
 use quorate_net::connection_set::ConnectionId;
 use quorate_net::peers::directory::Directory;
@@ -244,6 +244,10 @@ impl Harness {
                 };
                 let partition = &response.responses[0].partition_responses[0];
                 self.results.push(partition.error_code);
+            }
+            Work::Check(job) => {
+                let checked = job.run(&mut Decompressor::new());
+                self.member.on_checked(now, checked);
             }
             Work::Respond(_, _, records) => self.replicated += usize::from(!records.is_empty()),
             Work::Send(..) | Work::Committed(_) | Work::Became(..) => {}
