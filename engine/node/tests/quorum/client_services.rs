@@ -69,9 +69,11 @@ async fn check_readers_behind_a_compaction(voter: &mut Voters) -> TestResult {
     assert_eq!(values, ["newer", "new"]);
     assert!(followed.position() > newest);
 
-    // The leader keeps the original records in its memory until it restarts.
-    voter.stop(1)?;
-    voter.restart(1)?;
+    // A leader of this release keeps the original records in its memory until it restarts.
+    if voter.others(1).is_empty() {
+        voter.stop(1)?;
+        voter.restart(1)?;
+    }
     let mut skipping = client.watch("db/", Some(from)).await?.allow_skips();
     assert_eq!(skipping.next().await?[0].key, "db/password");
     assert_eq!(skipping.skipped().map(|range| range.start), Some(from));

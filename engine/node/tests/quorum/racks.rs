@@ -246,7 +246,10 @@ fn replicas_keep_their_consumers_while_a_hung_leader_is_replaced() -> TestResult
             let is_replaced = stranger.fetch(0).error_code == ErrorCode::FENCED_LEADER_EPOCH;
             for consumer in &mut consumers {
                 let response = consumer.fetch(0);
-                is_kept &= response.error_code.is_none() && response.preferred_read_replica < 0;
+                // The winner asks for a retry until it has committed a record.
+                let is_winner = response.error_code == ErrorCode::OFFSET_NOT_AVAILABLE;
+                is_kept &= (response.error_code.is_none() || is_winner)
+                    && response.preferred_read_replica < 0;
             }
             is_replaced.then_some(())
         });
