@@ -38,12 +38,28 @@ struct Preview<'a> {
 impl KeyIndex {
     /// Checks the key conditions of `batch` as the next one in the log. Each record sees the
     /// earlier records of the batch, because client libraries merge unrelated sends.
+    ///
+    /// The result may be an upper bound if it is within `limits`.
     pub(crate) fn preview(
         &self,
         batch: &BatchKeys,
+        limits: IndexSize,
         EarlierChanges(earlier): &mut EarlierChanges,
     ) -> Result<IndexSize, FailedCondition> {
         let changes = &batch.key_changes;
+        if batch.conditions.is_empty() {
+            let added_bytes = changes.iter().map(|change| expiring_bytes(batch, change));
+            let bound = IndexSize {
+                key_count: self.key_count + changes.len(),
+                expiring_memory_bytes: self.expiring.memory_bytes() + added_bytes.sum::<usize>(),
+            };
+            // Most batches end here, without a single lookup.
+            if bound.key_count <= limits.key_count
+                && bound.expiring_memory_bytes <= limits.expiring_memory_bytes
+            {
+                return Ok(bound);
+            }
+        }
         let rehash = |_: &u32| unreachable!("the table is empty");
         earlier.clear();
         earlier.shrink_to(changes.len().max(RETAINED_KEYS_MAX), rehash);
@@ -162,7 +178,11 @@ mod tests {
             assert!(index.truncate(base));
             batch.conditions.push((record, condition));
 
-            let result = index.preview(&batch, &mut earlier);
+            let limits = IndexSize {
+                key_count: 0,
+                expiring_memory_bytes: 0,
+            };
+            let result = index.preview(&batch, limits, &mut earlier);
             if !holds {
                 let failed = FailedCondition::new(record, condition.name(), actual);
                 assert_eq!(result, Err(failed));

@@ -12,6 +12,7 @@
 
 use super::{ProduceError, Produced, Replica};
 use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX};
+use crate::key_index::preview::IndexSize;
 use crate::now::Now;
 use quorate_format::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchInfo, Cleanup, CleanupPolicy, Codec,
@@ -247,8 +248,13 @@ impl Replica {
         };
         let before = index.key_count();
         let expiring_bytes_before = index.expiring.memory_bytes();
-        let after = indexer.preview(keys).map_err(AppendError::Failed)?;
-        if after.key_count > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
+        let to_usize = |max: u64| usize::try_from(max).unwrap_or(usize::MAX);
+        let limits = IndexSize {
+            key_count: to_usize(max.unsigned_abs()),
+            expiring_memory_bytes: expiring_bytes_max.map_or(usize::MAX, to_usize),
+        };
+        let after = indexer.preview(keys, limits).map_err(AppendError::Failed)?;
+        if after.key_count > before.max(limits.key_count) {
             return Err(AppendError::TooManyKeys(max));
         }
         if let Some(max) = expiring_bytes_max

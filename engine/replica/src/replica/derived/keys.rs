@@ -146,10 +146,14 @@ impl KeyIndexer {
     }
 
     /// Checks a produced batch against the index, which must be at the end of the log.
-    pub(crate) fn preview(&mut self, keys: &BatchKeys) -> Result<IndexSize, FailedCondition> {
+    pub(crate) fn preview(
+        &mut self,
+        keys: &BatchKeys,
+        limits: IndexSize,
+    ) -> Result<IndexSize, FailedCondition> {
         self.produced_work += keys.len();
         let index = self.index.as_ref().expect("only an index has keys");
-        index.preview(keys, &mut self.earlier_changes)
+        index.preview(keys, limits, &mut self.earlier_changes)
     }
 
     /// Adds the keys of the next batch to the index: at once, or in steps if the batch is large.
