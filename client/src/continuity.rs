@@ -10,21 +10,8 @@
 //! compaction for a while. It fails only if those are gone too.
 
 use crate::clock::BootInstant;
-use crate::error::Address;
-use crate::session::{FetchSpec, FetchedRecords};
+use crate::session::{FetchSpec, FetchedRecords, SeenLog};
 use quorate_types::Offset;
-use quorate_wire::fetch::CommittedEnd;
-
-/// The state of the log at a reader's last response.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct SeenLog {
-    /// A time that is not later than the response.
-    pub(crate) at: BootInstant,
-    /// The node that has responded and the end of its committed log, unless it has reported none.
-    pub(crate) end: Option<(Address, CommittedEnd)>,
-    /// The only history whose log is compared with `end`, if the reader notices a restore itself.
-    pub(crate) history_id: Option<i64>,
-}
 
 /// Whether a reader may pass records that a compaction has removed.
 #[derive(Clone, Copy, PartialEq, Eq)]

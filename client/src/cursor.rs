@@ -2,12 +2,12 @@
 
 use crate::connector::Connector;
 use crate::consistency::Consistency;
-use crate::continuity::{Continuity, SeenLog, Skipped, Skips};
+use crate::continuity::{Continuity, Skipped, Skips};
 use crate::entries::Change;
 use crate::fetched_batch::FetchedBatch;
 use crate::fetcher::{FETCH_BYTES_MAX, Fetcher, LONG_POLL_MS};
 use crate::key_error::KeyError;
-use crate::session::{FetchSpec, FetchedRecords};
+use crate::session::{FetchSpec, FetchedRecords, SeenLog};
 use bytes::Bytes;
 use quorate_format::{BatchError, Decompressor, Record};
 use quorate_types::Offset;

@@ -2,7 +2,6 @@
 //! interprets responses, and leaves retries to the caller.
 
 use crate::clock::BootInstant;
-use crate::continuity::SeenLog;
 use crate::error::{Address, ClientError};
 use crate::records::has_header;
 use crate::renewal::Renewal;
@@ -50,6 +49,17 @@ pub(crate) struct FetchSpec {
     pub(crate) last_seen: Option<SeenLog>,
     /// The number by which the reader ranks the replicas, or `None` if it needs the leader.
     pub(crate) replica_seed: Option<u64>,
+}
+
+/// The state of the log at a reader's last response.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct SeenLog {
+    /// A time that is not later than the response.
+    pub(crate) at: BootInstant,
+    /// The node that has responded and the end of its committed log, unless it has reported none.
+    pub(crate) end: Option<(Address, CommittedEnd)>,
+    /// The only history whose log is compared with `end`, if the reader notices a restore itself.
+    pub(crate) history_id: Option<i64>,
 }
 
 impl FetchSpec {
