@@ -29,6 +29,7 @@ mod output;
 mod policy;
 mod recover;
 mod security;
+mod shell;
 mod snapshot;
 mod start;
 mod suggest;
@@ -37,7 +38,7 @@ mod transfer;
 mod voters;
 
 pub use error::{CliError, RecoverError};
-pub(crate) use output::shell_word;
+pub(crate) use shell::shell_word;
 
 use crate::dev::VoterLogging;
 use crate::host::signals;

@@ -130,8 +130,8 @@ impl ConditionSettings {
         Ok(())
     }
 
-    /// Returns the most memory that the keys with a TTL may take on each node: 64 bytes for each key
-    /// that `conditions.keys.max` allows, but at least 1 MiB.
+    /// Returns the most memory that the keys with a TTL may take on each node: 64 bytes for each
+    /// key that `conditions.keys.max` allows, but at least 1 MiB.
     #[must_use]
     pub fn expiring_memory_bytes_max(self) -> u64 {
         let keys_max = self.live_keys_max.unsigned_abs();

@@ -135,7 +135,7 @@ mod tests {
             stores_voter_set: false,
         };
         assert_eq!(LogFormat::decode(&locked.encode()), Ok(locked));
-        let later = decode_log_identity(b"{\"version\":5,\"log_id\":\"\"}");
-        assert_eq!(later, Err(FileFormatError::Version(5)));
+        let later = decode_log_identity(b"{\"version\":6,\"log_id\":\"\"}");
+        assert_eq!(later, Err(FileFormatError::Version(6)));
     }
 }

@@ -8,16 +8,18 @@ mod peer_exchange;
 
 pub use super::start_error::{StartError, StartErrorCause};
 pub use peer_exchange::PeerExchange;
+pub use quorate_format::{AgeRange, AgesRecord};
 pub use quorate_observe::admin::exposition;
 pub use quorate_observe::version::BUILD_KIND_SUFFIX;
 pub use quorate_properties::{decode_pem, decode_text, with_lf_line_endings};
+pub use quorate_replica::ttl;
 pub use quorate_ring::run_as_batch_thread;
 pub use quorate_runtime::durable::DurableProgress;
 pub use quorate_runtime::own_problem::LocalProblemReporter;
 pub use quorate_runtime::start::restore::{BackupWriter, is_restore_abandoned};
 pub use quorate_security::tls_parts;
 pub use quorate_state::driver::replay_backup;
-pub use quorate_storage::{DurablePosition, trim_live_copy};
+pub use quorate_storage::{AgeTable, DurablePosition, SavedAges, trim_live_copy};
 
 use quorate_raft::{DirectoryId, NodeId, OffsetAndEpoch};
 use quorate_storage::{SurvivingLog, finish_swap};

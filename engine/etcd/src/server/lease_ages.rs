@@ -8,7 +8,7 @@ use super::member::Member;
 use crate::state::machine::Question;
 use crate::state::store::{Command, LEASE_AGES_STATE_VERSION, LeaseAgesChange};
 use prost::Message;
-use quorate_format::AgesRecord;
+use quorate_engine::internal::AgesRecord;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -8,7 +8,7 @@ use crate::api::schema::Message;
 use crate::state::machine::{Question, Renewed};
 use crate::state::store::LeaseAgesChange;
 use prost::Message as _;
-use quorate_format::AgesRecord;
+use quorate_engine::internal::AgesRecord;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;

@@ -14,7 +14,7 @@ use super::store::{Cluster, Lease, Store};
 use crate::api::messages::{Empty, KeyValue};
 use crate::api::schema::{Message, messages};
 use bytes::Bytes;
-use quorate_storage::SavedAges;
+use quorate_engine::internal::SavedAges;
 use std::io::{self, Read, Write};
 
 const MESSAGE_BYTES_MAX: usize = 64 << 20;

@@ -20,8 +20,8 @@ use crate::api::messages::{
 use crate::api::schema::messages;
 use bytes::Bytes;
 use imbl::OrdMap;
-use quorate_format::AgesRecord;
-use quorate_storage::SavedAges;
+use quorate_engine::internal::AgesRecord;
+use quorate_engine::internal::SavedAges;
 
 pub const LEASE_TTL_S_MIN: i64 = 2;
 /// The state version that saves the ages of leases.

@@ -24,6 +24,7 @@ mod files;
 mod growth;
 mod grpc;
 mod keys;
+mod lease_ages;
 mod leases;
 mod life_cycle_model;
 mod listeners;

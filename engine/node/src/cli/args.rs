@@ -223,9 +223,9 @@ pub(super) enum QuorumCommand {
     RemoveVoter(VoterArgs),
     /// For existing installations: move static voters into the log, and raise the log version
     #[command(after_help = "\
-Static voters are defined by controller.quorum.voters in the configuration of `quorate server`. After
-they have moved into the log, replace that setting with controller.quorum.bootstrap.servers at the
-next restart of each node.
+Static voters are defined by controller.quorum.voters in the configuration of `quorate server`.
+After they have moved into the log, replace that setting with controller.quorum.bootstrap.servers at
+the next restart of each node.
 
 With --to 5, the quorum also saves the ages of long TTLs, and refuses conditions from producers
 without idempotence. A quorum that this release has created with `quorate start` needs neither step.

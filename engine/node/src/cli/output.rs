@@ -3,9 +3,7 @@
 use super::CliError;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::ser::SerializeMap;
-use std::ffi::OsStr;
 use std::io::{self, IsTerminal, StdoutLock, Write};
-use std::os::unix::ffi::OsStrExt;
 
 /// Standard output, buffered until [`Output::flush`].
 pub(super) struct Output {
@@ -79,19 +77,6 @@ pub(super) fn escape_control_chars(bytes: &[u8]) -> String {
     text
 }
 
-/// Quotes `word`, if necessary, so that a shell reads it as one argument with exactly these bytes.
-pub(crate) fn shell_word(word: impl AsRef<OsStr>) -> String {
-    let bytes = word.as_ref().as_bytes();
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/.,:_-".contains(c);
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
-        Ok(text) if !text.contains(char::is_control) => {
-            format!("'{}'", text.replace('\'', r"'\''"))
-        }
-        _ => format!("$'{}'", bytes.escape_ascii()),
-    }
-}
-
 /// Serializes `bytes` as a string under `name`, or as hexadecimal under `<name>_hex` if they are
 /// not valid UTF-8.
 pub(super) fn serialize_bytes<M: SerializeMap>(
@@ -142,20 +127,4 @@ pub(super) fn exit_when_stdout_closes() -> io::Result<()> {
     };
     let thread = std::thread::Builder::new().name("output-watch".into());
     thread.spawn(watch).map(drop)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shell_reads_a_quoted_word_back_unchanged() {
-        for word in [&b"jobs/a"[..], b"", b"it's $HOME; *", b"a\n'\\\xff0\""] {
-            let script = format!("printf %s. {}", shell_word(OsStr::from_bytes(word)));
-            let printed = std::process::Command::new("bash")
-                .args(["-c", &script])
-                .output();
-            assert_eq!(printed.unwrap().stdout, [word, b"."].concat(), "{script}");
-        }
-    }
 }

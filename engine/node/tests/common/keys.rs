@@ -2,8 +2,8 @@
 
 use super::{CommandResult, TestResult, WAIT_TIMEOUT, format, run, sign};
 use quorate_client::{
-    BatchBuilder, Bytes, Client, ClientOptions, KeyError, ListenerKind, LogRecord, NewRecord,
-    Offset, Start,
+    BatchBuilder, Bytes, Client, ClientOptions, ErrorCode, KeyError, ListenerKind, LogRecord,
+    NewRecord, Offset, Start,
 };
 use quorate_testbed::{CLUSTER_ID, Network, Voters, Way};
 use std::io::Write as _;
@@ -156,4 +156,15 @@ pub fn conditional_batch(key: &str, does_writer_check: bool) -> Bytes {
         ..NewRecord::value(1, b"value")
     });
     builder.build().into()
+}
+
+/// Sends `batch` to node `id` as it is, without a producer id, and returns Kafka's error code.
+pub fn produce_without_idempotence(
+    voters: &Voters,
+    id: i32,
+    batch: &[u8],
+) -> TestResult<ErrorCode> {
+    let mut client = super::RawClient::connect(&voters.address(id))?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
+    Ok(ErrorCode(client.produce(batch)?.error))
 }

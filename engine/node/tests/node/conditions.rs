@@ -1,7 +1,8 @@
 //! Tests of conditional writes on a single node: each condition, its errors and its limits.
 
 use crate::common::keys::{
-    client_of, conditional_batch, failure_of, gzipped, offset_of, set_policy, with_conditions,
+    client_of, conditional_batch, failure_of, gzipped, offset_of, produce_without_idempotence,
+    set_policy, with_conditions,
 };
 use crate::common::{TestResult, assert_refused, commit_offset, fixed_voter, read_all, voter};
 use quorate_client::{
@@ -118,17 +119,18 @@ async fn log_end_condition_ignores_control_records_and_multipart_writes_need_one
 #[tokio::test]
 async fn condition_without_a_producer_id_needs_a_writer_that_checks_for_itself() -> TestResult {
     let voter = voter().start()?;
-    let mut client = client_of(&voter).await?;
+    let client = client_of(&voter).await?;
+    client.put("first", "").await?;
+    let produce = |batch: Bytes| produce_without_idempotence(&voter, 1, &batch);
     let unchecked = conditional_batch("key", false);
     for batch in [gzipped(&unchecked)?, unchecked] {
-        let refused = client.produce(batch).await.map_err(KeyError::from);
-        assert_fails(refused, ErrorCode::POLICY_VIOLATION, "enable.idempotence");
+        assert_eq!(produce(batch)?, ErrorCode::POLICY_VIOLATION);
     }
-    voter.wait_for_log(1, &["refused a write", "quorate.writer.checks"]);
+    voter.wait_for_log(1, &["refused a write", "enable.idempotence=true"]);
     assert_eq!(offset_of(&client, "key").await?, None);
-    client.produce(conditional_batch("key", true)).await?;
+    assert_eq!(produce(conditional_batch("key", true))?, ErrorCode::NONE);
     let part = with_header(Some(b"part"), b"", ("quorate.if.part", "1/1"));
-    client.produce(part).await?;
+    assert_eq!(produce(part)?, ErrorCode::NONE);
     Ok(())
 }
 

@@ -206,9 +206,9 @@ async fn readers_notice_a_restore_and_avoid_an_observer_of_the_old_log() -> Test
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_of_the_last_release_serve_readers() -> TestResult {
-    let (mut nodes, reads) = Reads::start(voters(3))?;
+    let (mut nodes, reads) = Reads::start(voters(3).program(last_release()))?;
+    switch(&mut nodes, 1, std::path::Path::new(crate::common::QUORATE))?;
     make_leader(&nodes, 1);
-    (2..=3).try_for_each(|id| switch(&mut nodes, id, &last_release()))?;
     let writer = client_of(&nodes).await?;
     let builder = Reads::client(&nodes).read_from_replicas(None);
     let client = builder.connect().await?;

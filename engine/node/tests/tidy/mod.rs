@@ -83,6 +83,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "groups",
             "problems",
             "key_index",
+            "ttl",
             "bulk",
             "now",
         ],

@@ -659,8 +659,8 @@ fn unsupported_change_refusal(
             (
                 ErrorCode::UNSUPPORTED_VERSION,
                 format!(
-                    "these nodes have not confirmed that they support log version {version}: {named}. \
-                 Check that they are running this release of Quorate, and try again"
+                    "these nodes have not confirmed that they support log version {version}: \
+                     {named}. Check that they are running this release of Quorate, and try again"
                 ),
             )
         }

@@ -303,8 +303,8 @@ impl Broker {
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         if is_shared && settings != ConditionSettings::default() {
-            let message = "with records=kraft there are no conditions, and no log versions that Kafka's nodes \
-                 cannot read";
+            let message = "with records=kraft there are no conditions, and no log versions \
+                           that Kafka's nodes cannot read";
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         Ok(policy)

@@ -16,8 +16,8 @@ use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Cleanup, Codec, ConditionS
 use quorate_raft::{Mutant, Offset};
 use quorate_storage::SnapshotInfo;
 
-/// The size of an allowance on top of a tenth of the quota. It covers the last accepted batch, which
-/// may have overshot the previous limit by this much.
+/// The size of an allowance on top of a tenth of the quota. It covers the last accepted batch,
+/// which may have overshot the previous limit by this much.
 const ALLOWANCE_BYTES_MIN: u64 = 1024 * 1024;
 
 /// Amount of unflushed data at which even tombstones are rejected on a full disk.
@@ -170,7 +170,8 @@ impl Replica {
     }
 
     /// Returns whether `batch` may be appended despite a full quota, because each of its records
-    /// deletes a key or replaces a value that has a TTL. `hashed` has the keys of a compressed batch.
+    /// deletes a key or replaces a value that has a TTL. `hashed` has the keys that a worker has
+    /// hashed.
     #[cold]
     pub(super) fn is_exempt_rewrite(&self, batch: &[u8], hashed: Option<&BatchKeys>) -> bool {
         let has_room = self.has_room_for_rewrites()

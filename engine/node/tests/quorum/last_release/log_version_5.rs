@@ -1,7 +1,7 @@
 //! Tests the switch to log version 5 in a quorum of the last release, and what comes before it.
 
 use super::{last_release, last_release_voters, switch};
-use crate::common::keys::{client_of, conditional_batch, offset_of};
+use crate::common::keys::{client_of, conditional_batch, offset_of, produce_without_idempotence};
 use crate::common::{QUORATE, TestResult, WAIT_TIMEOUT, assert_refused, run, s, wait_for};
 use crate::quorum::dead_keys::{assert_ttl_ends_despite, transfer_to_next_voter};
 use crate::quorum::expiry::put_expiring;
@@ -18,13 +18,19 @@ fn upgrade(voters: &Voters) -> Command {
     command
 }
 
+fn put_if_absent(voters: &Voters, key: &str, does_writer_check: bool) -> TestResult<ErrorCode> {
+    let batch = conditional_batch(key, does_writer_check);
+    produce_without_idempotence(voters, voters.leader()?.leader_id, &batch)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn quorum_switches_once_all_voters_are_upgraded_and_then_locks_the_last_release_out()
 -> TestResult {
     let mut voters = last_release_voters(3).start()?;
-    let mut client = client_of(&voters).await?;
+    let client = client_of(&voters).await?;
+    client.put("first", "").await?;
     // A writer can add the header before the upgrade.
-    client.produce(conditional_batch("before", true)).await?;
+    assert_eq!(put_if_absent(&voters, "before", true)?, ErrorCode::NONE);
     let refusal = run(upgrade(&voters), "", WAIT_TIMEOUT);
     assert_refused(&refusal, &["Upgrade all nodes"]);
 
@@ -38,7 +44,7 @@ async fn quorum_switches_once_all_voters_are_upgraded_and_then_locks_the_last_re
     }
     let refusal = run(upgrade(&voters), "", WAIT_TIMEOUT);
     assert_refused(&refusal, &["log version 5: 3"]);
-    client.produce(conditional_batch("logged", false)).await?;
+    assert_eq!(put_if_absent(&voters, "logged", false)?, ErrorCode::NONE);
     voters.wait_for_log(1, &["log version 5 would refuse this write"]);
 
     switch(&mut voters, 3, Path::new(QUORATE))?;
@@ -47,10 +53,9 @@ async fn quorum_switches_once_all_voters_are_upgraded_and_then_locks_the_last_re
         let finished = run(upgrade(&voters), "", WAIT_TIMEOUT);
         finished.status.success().then_some(())
     });
-    let refused = client.produce(conditional_batch("refused", false)).await;
-    let code = refused.expect_err("no header").error_code();
-    assert_eq!(code, Some(ErrorCode::POLICY_VIOLATION));
-    client.produce(conditional_batch("after", true)).await?;
+    let code = put_if_absent(&voters, "refused", false)?;
+    assert_eq!(code, ErrorCode::POLICY_VIOLATION);
+    assert_eq!(put_if_absent(&voters, "after", true)?, ErrorCode::NONE);
     assert!(offset_of(&client, "key").await?.is_some());
 
     voters.stop(3)?;

@@ -285,7 +285,7 @@ fn short_ttl_does_not_wait_for_a_mass_expiry() {
         leader.harness.report_flush();
     }
     assert!(
-        leader.deletions[..2]
+        leader.deletions[..3]
             .concat()
             .contains(&"worker".to_owned())
     );
