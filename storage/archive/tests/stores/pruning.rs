@@ -6,7 +6,7 @@ use quorate_testbed::{Fate, Minio, SeaweedFs};
 
 /// Adds two chains of three runs. A period of up to an hour needs only the second.
 fn two_chains(place: Place<'_>) -> TestResult<Vec<Manifest>> {
-    let run = |index| match index % 3 {
+    let run = |index: i64| match index % 3 {
         0 => Run::base(1 + index * 30),
         _ => Run::piece(1 + index * 30),
     };
