@@ -73,7 +73,8 @@ fn r52_r53_deposed_leader_neither_renews_nor_expires_leases() {
 
 /// Grants a lease of 6 s, and changes the leader every 3 s until the lease has ended.
 fn assert_lease_ends_despite(change_leader: impl Fn(&mut Members, [u16; 3])) {
-    let mut members = Members::new(3, "").started();
+    let members = Members::new(3, "").detection(FailureDetection::Default);
+    let mut members = members.started();
     let start = Instant::now();
     (members.session(0)).run("grant {ID: 1, TTL: 6} \n put {key: a, lease: 1}");
     for _ in 0..8 {
