@@ -88,8 +88,9 @@ fn find_difference<'a>(source: &[Entry], target: &'a [Entry], end: Offset) -> Op
 fn delete_command(args: &CopyKeysArgs, entry: &Entry) -> String {
     let quorum = &args.quorum;
     let mut words = vec![format!("quorate delete --if-offset {}", entry.offset)];
-    if let Some(servers) = &quorum.bootstrap_server {
-        let servers = shell_word(join_addresses(servers));
+    // The addresses may come from a variable that the operator's shell does not have.
+    if let Ok(servers) = quorum.bootstrap_servers() {
+        let servers = shell_word(join_addresses(&servers));
         words.push(format!("--bootstrap-server {servers}"));
     }
     if let Some(path) = &quorum.access.command_config {
