@@ -5,9 +5,10 @@
 //! from then on.
 
 use super::member::Member;
-use crate::state::machine::Question;
+use crate::state::machine::{Question, State};
 use crate::state::store::{Command, LEASE_AGES_STATE_VERSION, LeaseAgesChange};
 use prost::Message;
+use quorate_engine::Error;
 use quorate_engine::internal::AgesRecord;
 use std::time::Duration;
 
@@ -20,9 +21,9 @@ const RANGES_PER_REQUEST_MAX: usize = 1_000;
 pub async fn run(member: &Member) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        for request in take_handover_requests(member) {
-            // Without the ages, the new leader restarts the leases.
-            let _ = member.node.ask_leader(request).await;
+        if hand_over(member).await.is_err() {
+            // The process hands the ages over by itself when its node has stopped.
+            return;
         }
         if let Some((epoch, command)) = next_save_command(member) {
             // On failure, the same ages are proposed again.
@@ -31,17 +32,35 @@ pub async fn run(member: &Member) {
     }
 }
 
-/// Returns the requests that give the ages of an ended leadership to the next leader.
-pub fn take_handover_requests(member: &Member) -> Vec<Vec<u8>> {
-    let (ended, cluster_id) = {
-        let state = &mut *member.state_machine.lock();
-        (state.ended_leadership.take(), state.store.cluster.id)
+/// Sends the ages of an ended leadership to the next leader. Fails if the node is stopping.
+async fn hand_over(member: &Member) -> Result<(), Error> {
+    let Some(epoch) = ended_epoch(&member.state_machine.lock()) else {
+        return Ok(());
     };
-    let Some(deadlines) = ended else {
+    for request in handover_requests(member) {
+        // After any other failure, the new leader restarts the leases.
+        if let Err(error @ Error::Stopped(_)) = member.node.ask_leader(request).await {
+            return Err(error);
+        }
+    }
+    let state = &mut *member.state_machine.lock();
+    (state.ended_leadership).take_if(|ended| ended.leader_epoch == epoch);
+    Ok(())
+}
+
+fn ended_epoch(state: &State) -> Option<u32> {
+    Some(state.ended_leadership.as_ref()?.leader_epoch)
+}
+
+/// Returns the requests that give the ages of an ended leadership to the next leader.
+pub fn handover_requests(member: &Member) -> Vec<Vec<u8>> {
+    let state = member.state_machine.lock();
+    let Some(deadlines) = &state.ended_leadership else {
         return Vec::new();
     };
-    let handover_epoch = deadlines.leader_epoch;
-    let ranges = deadlines.into_handover();
+    let (handover_epoch, cluster_id) = (deadlines.leader_epoch, state.store.cluster.id);
+    let ranges = deadlines.handover();
+    drop(state);
     let requests = ranges.chunks(RANGES_PER_REQUEST_MAX).map(|part| Question {
         handover: AgesRecord::Handover(part.to_vec()).encode().into(),
         handover_epoch,

@@ -201,9 +201,10 @@ pub async fn hand_over_lease_ages(member: &Member, config: &Config, cluster: &Cl
     let addresses = Vec::from_iter(addresses).join(",");
     let config = config.clone().set(BOOTSTRAP_SERVERS_SETTING, addresses);
     let send = async {
-        for request in lease_ages::take_handover_requests(member) {
-            // Without the ages, the new leader restarts the leases.
-            let _ = config.ask_leader(request).await;
+        for request in lease_ages::handover_requests(member) {
+            if let Err(error) = config.ask_leader(request).await {
+                return tracing::info!(%error, "the next leader restarts the leases");
+            }
         }
     };
     // There is no next leader if all members are stopping.

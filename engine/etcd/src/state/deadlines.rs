@@ -111,8 +111,7 @@ impl LeaseDeadlines {
         }
     }
 
-    fn collect_ages(&self, mut collector: AgeCollector) -> AgeTable {
-        let clock_ms = whole_ms(self.lease_clock_now());
+    fn collect_ages(&self, mut collector: AgeCollector, clock_ms: u64) -> AgeTable {
         let mut ages = Vec::from_iter(self.leases.values().map(|lease| KeyAge {
             position: lease.serial,
             ttl_ms: lease.ttl_ms,
@@ -124,9 +123,12 @@ impl LeaseDeadlines {
         collector.finish()
     }
 
-    /// Ends the leadership, and returns the ages for the next leader.
-    pub fn into_handover(self) -> Vec<AgeRange> {
-        self.collect_ages(AgeCollector::for_handover()).to_ranges()
+    /// Returns the ages for the next leader, after this leadership has ended. They leave out the
+    /// last tick, which may have overlapped with the time that the next leader counts.
+    pub fn handover(&self) -> Vec<AgeRange> {
+        let clock_ms = whole_ms(self.last_tick_at.0.saturating_sub(LEASE_CLOCK_STEP_MAX));
+        let ages = self.collect_ages(AgeCollector::for_handover(), clock_ms);
+        ages.to_ranges()
     }
 
     /// Returns the ages that the leader should propose to save now, if there are any.
@@ -136,7 +138,7 @@ impl LeaseDeadlines {
         if self.proposed_ages.is_none() && save_ms.is_some_and(|ms| ms <= clock_ms) {
             self.last_save_ms = clock_ms;
             let previous = store.lease_ages.clone();
-            let table = self.collect_ages(AgeCollector::for_save(self.rules, previous));
+            let table = self.collect_ages(AgeCollector::for_save(self.rules, previous), clock_ms);
             self.proposed_ages = (table.range_count() > 0).then(|| SavedAges {
                 history_id: 0,
                 examined_end: store.cluster.grants + 1,

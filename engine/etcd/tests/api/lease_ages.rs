@@ -40,7 +40,7 @@ fn handover_counts_only_in_the_next_epoch_and_not_for_a_renewed_lease() {
     let store = store_with_leases(&[600, 600]);
     let mut old = leader(1, &store);
     pass(&mut old, 300);
-    let ages = old.into_handover();
+    let ages = old.handover();
     for (epoch, expected) in [(2, [5, 10]), (3, [10, 10])] {
         let mut new = leader(epoch, &store);
         new.renew(&store.leases[&2]);

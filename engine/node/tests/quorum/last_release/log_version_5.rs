@@ -13,7 +13,7 @@ use std::process::Command;
 
 fn upgrade(voters: &Voters) -> Command {
     let mut command = Command::new(QUORATE);
-    command.args(["quorum", "upgrade", "--to=5", "--timeout=5s"]);
+    command.args(["quorum", "upgrade", "--to=5"]);
     command.args(["--bootstrap-server", &voters.bootstrap()]);
     command
 }
