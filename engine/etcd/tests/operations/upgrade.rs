@@ -264,8 +264,9 @@ fn restored_member_keeps_its_revision_after_a_downgrade() {
         .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {});
     let bytes = Vec::from_iter(parts.unwrap().into_iter().flat_map(|part| part.blob));
     fs::write(new.path("backup"), bytes).unwrap();
-    output(&mut new.command(&last_release(), "restore backup --data-dir other")).unwrap();
-    new.run("restore backup --data-dir m0.etcd").unwrap();
+    // A restore by this release has a state version that the last release refuses.
+    output(&mut new.command(&last_release(), "restore backup --data-dir m0.etcd")).unwrap();
+    new.run("restore backup --data-dir other").unwrap();
     new.start(0);
     let written = new.session(0).call("put {key: c, value: d}").unwrap();
     let revision = written["header"]["revision"].as_str().unwrap();
