@@ -19,7 +19,7 @@ pub struct LostMajority {
     pub voter_count: usize,
     /// The ids of the voters that the node cannot reach.
     pub unreachable_voters: Vec<NodeId>,
-    /// Those of them that have returned with another data directory, so that a start cannot help.
+    /// The unreachable voters that run with another data directory, so starting them cannot help.
     pub emptied_voters: Vec<NodeId>,
 }
 
