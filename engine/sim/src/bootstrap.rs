@@ -120,6 +120,9 @@ mod tests {
             Violation::Stuck { what, .. } if what.contains("a dead key") => {
                 matches!(mutant, Mutant::AgesRestart | Mutant::QuotaStopsTtls)
             }
+            Violation::State(what) if what.contains("expired early") => {
+                mutant == Mutant::VoidedAgeUsed
+            }
             _ => false,
         };
         for mutant in MUTANTS

@@ -97,7 +97,6 @@ impl Scenario {
                     | Mutant::ProbationNeverGrows
                     | Mutant::ReplicaServesUncommitted
                     | Mutant::DeposedLeaderRenews
-                    | Mutant::VoidedAgeUsed
                     | Mutant::RollbackIgnored
                     | Mutant::UnlistedQuorumHeard
                     | Mutant::OutgrownVoterLeads
@@ -140,6 +139,7 @@ pub(crate) fn needs_bootstrap_scenario(mutant: Mutant) -> bool {
             | Mutant::GapOfLastLeader
             | Mutant::GapNotStored
             | Mutant::GapOfAnyClock
+            | Mutant::VoidedAgeUsed
             | Mutant::AgesRestart
             | Mutant::QuotaStopsTtls
     )

@@ -1,5 +1,6 @@
 //! Scenarios that bound the life of a key that nobody renews: through transfers, through crashes of
-//! the leader, and on a compacted log whose quota the keys have filled.
+//! the leader, and on a compacted log whose quota the keys have filled. Its owner's last renewal
+//! must also count after a crash.
 
 use super::restores::{backup_file, restore_quorum};
 use super::site::{BootstrapSim, HostEvent};
@@ -8,14 +9,16 @@ use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::trace::Trace;
 use crate::world::queue::{MS, Nanos, S};
+use crate::world::setup::{TOPIC, TOPIC_ID};
 use quorate_format::{
     BatchBuilder, Cleanup, CleanupPolicy, ConditionSettings, ConditionSupport, NewRecord,
     TTL_HEADER,
 };
-use quorate_raft::{EndQuorumEpochRequest, Epoch, HandOver, Offset, Request, RequestToken, Role};
-use quorate_replica::Now;
+use quorate_raft::{Epoch, ErrorCode, HandOver, Offset, Role};
 use quorate_replica::replica::Replica;
 use quorate_replica::ttl::TtlRules;
+use quorate_wire::Uuid;
+use quorate_wire::renewal::{RenewalBatch, RenewalRequest, RenewedKey};
 
 const HOSTS: [usize; 3] = [0, 1, 2];
 const KEY: &[u8] = b"dead";
@@ -38,11 +41,15 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
         ttl_rules: TtlRules::default(),
         ..scenario.clone()
     };
-    let check = match rng.below(3) {
+    let check = match rng.below(4) {
         0 => check_transfers,
         1 => {
             scenario.ttl_rules.short_ttl_ms_max = TTL_MS / 3;
             check_crashes
+        }
+        2 => {
+            scenario.ttl_rules.short_ttl_ms_max = TTL_MS / 3;
+            check_last_renewal
         }
         _ => {
             scenario.log_bytes_max = Some(QUOTA_BYTES);
@@ -73,18 +80,7 @@ fn check_transfers(site: &mut BootstrapSim<'_>) -> Result<(), Violation> {
     while !site.run_until(TERM, |site| Ok(is_gone(site, KEY)))? {
         check_deadline(site, deadline, "transfers")?;
         let began_at = site.now;
-        let successor = site.hosts[(leader + 1) % 3].node.node_config.replica;
-        call_replica(site, leader, |replica, now| {
-            let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
-                leader_id: replica.raft().node_id(),
-                epoch,
-                preferred_candidates: vec![successor],
-                endpoint: None,
-                has_slow_disk: false,
-            });
-            replica.on_stamped_request(now, RequestToken(0), None, None, &request);
-        })?;
-        site.run_for(300 * MS)?;
+        site.transfer_leadership(leader, (leader + 1) % 3)?;
         let previous_epoch = epoch;
         (leader, epoch) = await_leader(site)?;
         deadline += site.now - began_at;
@@ -112,11 +108,23 @@ fn check_crashes(site: &mut BootstrapSim<'_>) -> Result<(), Violation> {
     check_not_early(site, written_at)
 }
 
+/// A renewal voids the saved age, so the next leader counts no time from before it.
+fn check_last_renewal(site: &mut BootstrapSim<'_>) -> Result<(), Violation> {
+    let written_at = write_key(site)?;
+    site.run_for(TTL * 2 / 3)?;
+    let (leader, _) = await_leader(site)?;
+    let renewed_at = site.now;
+    let is_renewed = renew_key(site, leader)?;
+    site.power_off_host(leader);
+    site.run_until(TTL, |site| Ok(is_gone(site, KEY)))?;
+    check_not_early(site, if is_renewed { renewed_at } else { written_at })
+}
+
 /// Keys that have filled the quota expire, and the log then accepts a new key.
 fn check_full_quota(site: &mut BootstrapSim<'_>) -> Result<(), Violation> {
     let written_at = write_key(site)?;
     let (leader, epoch) = await_leader(site)?;
-    call_replica(site, leader, |replica, now| {
+    site.call_replica(leader, |replica, now| {
         let mut keys = (0_u32..).map(|number| batch(&number.to_be_bytes()));
         keys.find(|batch| replica.append_proposal(now, batch, 1).is_err())
     })?;
@@ -150,7 +158,7 @@ fn write_key(site: &mut BootstrapSim<'_>) -> Result<Nanos, Violation> {
     loop {
         let (leader, _) = await_leader(site)?;
         let written_at = site.now;
-        call_replica(site, leader, |replica, now| {
+        site.call_replica(leader, |replica, now| {
             // A deposed leader refuses, and the loop then tries again.
             let _ = replica.append_proposal(now, &batch(KEY), 1);
         })?;
@@ -162,6 +170,32 @@ fn write_key(site: &mut BootstrapSim<'_>) -> Result<Nanos, Violation> {
             return Ok(written_at);
         }
     }
+}
+
+/// Asks `leader` to renew [`KEY`], and returns whether it has confirmed that.
+fn renew_key(site: &mut BootstrapSim<'_>, leader: usize) -> Result<bool, Violation> {
+    let Some(offset) = replicas(site).find_map(|one| one.committed_key_offset(KEY)?) else {
+        return Ok(false);
+    };
+    let request = RenewalRequest {
+        topic: TOPIC.into(),
+        topic_id: Uuid(TOPIC_ID),
+        partition: 0,
+        batch: Some(RenewalBatch {
+            linger_ms: 0,
+            keys: vec![RenewedKey {
+                key: KEY.into(),
+                offset,
+            }],
+        }),
+    };
+    site.run_iteration(leader, HostEvent::Renewal(Box::new(request)))?;
+    site.run_until(S, |site| Ok(site.renewal_response.is_some()))?;
+    let response = site.renewal_response.take();
+    Ok(
+        response
+            .is_some_and(|one| one.error_code == ErrorCode::NONE && one.refused_keys.is_empty()),
+    )
 }
 
 fn replicas<'a>(site: &'a BootstrapSim<'_>) -> impl Iterator<Item = &'a Replica> {
@@ -192,18 +226,6 @@ fn await_leader(site: &mut BootstrapSim<'_>) -> Result<(usize, Epoch), Violation
     })
 }
 
-fn call_replica<T>(
-    site: &mut BootstrapSim<'_>,
-    host: usize,
-    call: impl FnOnce(&mut Replica, Now) -> T,
-) -> Result<(), Violation> {
-    let node = &mut site.hosts[host].node;
-    let now = node.clocks(site.now);
-    let running = node.running_state.as_mut().expect("it runs");
-    call(&mut running.member.replica, now);
-    site.run_iteration(host, HostEvent::Wake)
-}
-
 fn check_deadline(site: &BootstrapSim<'_>, deadline: Nanos, cause: &str) -> Result<(), Violation> {
     if site.now <= deadline {
         return Ok(());
@@ -214,8 +236,8 @@ fn check_deadline(site: &BootstrapSim<'_>, deadline: Nanos, cause: &str) -> Resu
     })
 }
 
-fn check_not_early(site: &BootstrapSim<'_>, written_at: Nanos) -> Result<(), Violation> {
-    if site.now < written_at + TTL {
+fn check_not_early(site: &BootstrapSim<'_>, ttl_start: Nanos) -> Result<(), Violation> {
+    if site.now < ttl_start + TTL {
         return Err(Violation::State("a dead key expired early".to_owned()));
     }
     Ok(())

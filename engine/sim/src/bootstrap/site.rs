@@ -18,6 +18,7 @@ use quorate_raft::{
     RequestToken, Response, SenderMetadata, Voter,
 };
 use quorate_storage::sim_disk::SimDisk;
+use quorate_wire::renewal::{RenewalRequest, RenewalResponse};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -82,6 +83,8 @@ pub(super) enum HostEvent {
     Forwarded(ForwardedCall, Box<ApiRequest>),
     /// The response to the forwarded call with this id, or `None` if the connection has failed.
     ForwardedResponse(u64, Option<Box<ApiResponse>>),
+    /// A client renews keys.
+    Renewal(Box<RenewalRequest>),
 }
 
 pub(super) struct BootstrapSim<'a> {
@@ -116,6 +119,8 @@ pub(super) struct BootstrapSim<'a> {
     pub(super) runs_applications: bool,
     /// With applications, the hosts that have taken a leader of another quorum for their own.
     pub(super) mixed_hosts: BTreeSet<usize>,
+    /// The response to a [`HostEvent::Renewal`], until the scenario takes it.
+    pub(super) renewal_response: Option<RenewalResponse>,
 }
 
 impl<'a> BootstrapSim<'a> {
@@ -137,6 +142,7 @@ impl<'a> BootstrapSim<'a> {
             may_send_records_to_other_quorum: false,
             runs_applications: false,
             mixed_hosts: BTreeSet::new(),
+            renewal_response: None,
             rng: rng.fork(),
         }
     }

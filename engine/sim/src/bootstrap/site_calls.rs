@@ -1,15 +1,52 @@
-//! Runs the applications of a bootstrap scenario, and carries their calls to the leader and back.
+//! The calls that a bootstrap scenario makes to its nodes, as an operator or as an application. It
+//! also runs the applications, and carries their calls to the leader and back.
 
 use super::site::{BootstrapSim, HostEvent};
 use super::site_application::{Application, ForwardedCall};
 use crate::checkers::Violation;
 use crate::world::node::RunningNode;
+use crate::world::queue::MS;
+use quorate_raft::{EndQuorumEpochRequest, Request, RequestToken};
 use quorate_replica::Now;
 use quorate_replica::client_service::Reply;
+use quorate_replica::replica::Replica;
 use quorate_state::driver::Call;
 use quorate_wire::ApiResponse;
 
 impl BootstrapSim<'_> {
+    /// Calls the replica of a running node, as a command of the operator does.
+    pub(super) fn call_replica<T>(
+        &mut self,
+        host: usize,
+        call: impl FnOnce(&mut Replica, Now) -> T,
+    ) -> Result<(), Violation> {
+        let node = &mut self.hosts[host].node;
+        let now = node.clocks(self.now);
+        let running = node.running_state.as_mut().expect("it runs");
+        call(&mut running.member.replica, now);
+        self.run_iteration(host, HostEvent::Wake)
+    }
+
+    /// Asks `leader` to hand over to the host `successor`, and gives them time for that.
+    pub(super) fn transfer_leadership(
+        &mut self,
+        leader: usize,
+        successor: usize,
+    ) -> Result<(), Violation> {
+        let successor = self.hosts[successor].node.node_config.replica;
+        self.call_replica(leader, |replica, now| {
+            let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
+                leader_id: replica.raft().node_id(),
+                epoch: replica.raft().epoch(),
+                preferred_candidates: vec![successor],
+                endpoint: None,
+                has_slow_disk: false,
+            });
+            replica.on_stamped_request(now, RequestToken(0), None, None, &request);
+        })?;
+        self.run_for(300 * MS)
+    }
+
     /// Passes a call of the application to a running node.
     pub(super) fn call(&mut self, host: usize, call: Call) -> Result<(), Violation> {
         let own = &mut self.hosts[host];

@@ -3,19 +3,22 @@
 
 use super::site::{BootstrapSim, HostEvent, Requester};
 use crate::checkers::Violation;
+use crate::clients::produce_request::PRODUCE_VERSION;
 use crate::world::node::{BackgroundTask, RunningNode};
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::setup::{NodeConfig, log_dir};
+use crate::world::setup::{NodeConfig, client_request_origin, log_dir};
 use bytes::Bytes;
 use quorate_raft::{
     ErrorCode, Instant, Offset, OffsetAndEpoch, Raft, RequestToken, Response, Role,
     is_probe_peer_id,
 };
+use quorate_replica::client_service::{Lane, Reply};
 use quorate_replica::{Now, Work};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     Io, write_history, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 
 /// The time between two appends.
@@ -95,6 +98,11 @@ impl BootstrapSim<'_> {
                 let _refused = replica.append_proposal(now, &produced.batch, produced.records);
             }
             HostEvent::Timer | HostEvent::Wake => {}
+            HostEvent::Renewal(request) => {
+                let request = ApiRequest::Renewal(*request);
+                let origin = client_request_origin(0, request.api(), PRODUCE_VERSION, now);
+                (running.member).on_client_request(now, Lane::Clients, origin, request);
+            }
             HostEvent::Disk => self.run_next_disk_operation(host, running, now),
             HostEvent::Request(requester, (process, stamp), request) => {
                 self.request_token_counter += 1;
@@ -198,8 +206,14 @@ impl BootstrapSim<'_> {
                     .print_line(self.now, host, format_args!("{what}"))
             }
             Work::ReadFault(error) => unreachable!("no file is damaged: {error}"),
-            Work::Answer(_) | Work::Repair(..) | Work::Check(_) | Work::Forward(_) => {
-                unreachable!("no client asks, and no file is damaged")
+            Work::Answer(answer) => {
+                let Reply::Response(ApiResponse::Renewal(response)) = answer.reply else {
+                    unreachable!("clients only renew keys")
+                };
+                self.renewal_response = Some(response);
+            }
+            Work::Repair(..) | Work::Check(_) | Work::Forward(_) => {
+                unreachable!("clients only renew keys, and no file is damaged")
             }
         }
         Ok(())

@@ -46,13 +46,10 @@ pub(crate) const LAST_EXPIRY_DURATION_MAX: Nanos = 2 * (TTL_MS_MAX * MS + EXPIRY
 impl World {
     /// Starts the workers in three quarters of the runs with Kafka clients.
     pub(crate) fn start_workers(&mut self) {
-        // Only two planted bugs concern the workers.
+        // Only one planted bug concerns the workers.
         let mutant = self.scenario.mutant;
-        let is_usual = self.holds_write_groups()
-            && matches!(
-                mutant,
-                None | Some(Mutant::DeposedLeaderRenews | Mutant::VoidedAgeUsed)
-            );
+        let is_usual =
+            self.holds_write_groups() && matches!(mutant, None | Some(Mutant::DeposedLeaderRenews));
         let rng = &mut self.fleet.rng;
         if !is_usual || self.application.is_some() || rng.chance(250) {
             return;

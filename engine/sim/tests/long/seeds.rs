@@ -350,16 +350,6 @@ fn mutant_that_renews_on_a_deposed_leader_is_detected_by_a_worker() {
 }
 
 #[test]
-fn mutant_that_uses_a_voided_age_is_detected_as_an_early_expiry() {
-    let mutant = Some(Mutant::VoidedAgeUsed);
-    let found = (0..40).find_map(|seed| Some((seed, violation(seed, mutant)?)));
-    let (seed, found) = found.expect("the mutant was not found");
-    let is_expected = matches!(&found, Violation::State(what) if what.contains("TTL of"));
-    assert!(is_expected, "seed {seed}: {found}");
-    assert_eq!(violation(seed, None), None, "seed {seed}");
-}
-
-#[test]
 fn mutant_that_does_not_wait_for_slow_votes_is_detected_as_a_commit_stall() {
     let short = Cut {
         faults_until_ms: Some(4_000),

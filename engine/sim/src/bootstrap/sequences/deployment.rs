@@ -7,16 +7,12 @@
 use super::action::OBSERVER;
 use super::clients::Clients;
 use super::mistakes::Mistakes;
-use crate::bootstrap::site::{BootstrapSim, HostEvent};
+use crate::bootstrap::site::BootstrapSim;
 use crate::checkers::Violation;
 use crate::trace::EventSource;
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::{NodeConfig, empty_disk};
-use quorate_raft::{
-    EndQuorumEpochRequest, Endpoint, NodeId, Raft, ReplicaKey, Request, RequestToken, Role,
-};
-use quorate_replica::Now;
-use quorate_replica::replica::Replica;
+use quorate_raft::{Endpoint, NodeId, Raft, ReplicaKey, Role};
 use quorate_storage::sim_disk::SimDisk;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -137,35 +133,11 @@ impl<'a> Deployment<'a> {
     }
 
     fn transfer_leadership(&mut self, id: NodeId) -> Result<(), Violation> {
-        let successor = self.site.hosts[self.host(id)].node.node_config.replica;
         let leader = self.leader(ORIGINAL).expect("the quorum has settled");
         if leader == self.host(id) {
             return Ok(());
         }
-        self.call_replica(leader, |replica, now| {
-            let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
-                leader_id: replica.raft().node_id(),
-                epoch: replica.raft().epoch(),
-                preferred_candidates: vec![successor],
-                endpoint: None,
-                has_slow_disk: false,
-            });
-            replica.on_stamped_request(now, RequestToken(0), None, None, &request);
-        })?;
-        self.site.run_for(300 * MS)
-    }
-
-    /// Calls the replica of a running node, as a command of the operator does.
-    pub(super) fn call_replica(
-        &mut self,
-        host: usize,
-        call: impl FnOnce(&mut Replica, Now),
-    ) -> Result<(), Violation> {
-        let node = &mut self.site.hosts[host].node;
-        let now = node.clocks(self.site.now);
-        let running = node.running_state.as_mut().expect("it runs");
-        call(&mut running.member.replica, now);
-        self.site.run_iteration(host, HostEvent::Wake)
+        self.site.transfer_leadership(leader, self.host(id))
     }
 
     /// Returns the host of a node of the original quorum.

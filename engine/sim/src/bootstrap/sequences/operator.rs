@@ -211,7 +211,7 @@ impl Deployment<'_> {
             // The first request only makes the leader check which nodes respond.
             for _ in 0..2 {
                 if let Some(leader) = self.leader(quorum).filter(|_| !is_accepted) {
-                    self.call_replica(leader, |replica, now| {
+                    self.site.call_replica(leader, |replica, now| {
                         is_accepted = replica.reassign_voters(now, &target).is_ok();
                     })?;
                 }
