@@ -10,6 +10,10 @@ use tokio::sync::{Semaphore, oneshot};
 /// The maximum password length. bcrypt would ignore any further bytes.
 const PASSWORD_BYTES_MAX: usize = 72;
 
+/// The highest cost of a client's own hash, unless the member's cost is higher. A login takes about
+/// a second at this cost, and twice as long for each step above it.
+const SUPPLIED_COST_MAX: u32 = 14;
+
 pub struct PasswordHasher {
     bcrypt_cost: u32,
     thread_permits: Arc<Semaphore>,
@@ -28,11 +32,7 @@ impl PasswordHasher {
     /// `hashed`, decodes that from base64 instead.
     pub async fn hash(&self, password: String, hashed: &str) -> Result<Bytes> {
         if password.is_empty() && !hashed.is_empty() {
-            let wrong = |_| Error::new(INVALID_ARGUMENT, "hashedPassword is not valid base64");
-            return BASE64_STANDARD
-                .decode(hashed)
-                .map(Bytes::from)
-                .map_err(wrong);
+            return self.decode_supplied_hash(hashed);
         }
         Error::new(UNKNOWN, "bcrypt: password length exceeds 72 bytes")
             .unless(password.len() <= PASSWORD_BYTES_MAX)?;
@@ -40,6 +40,22 @@ impl PasswordHasher {
         let parts = self.run_on_batch_thread(move || bcrypt::hash_with_result(password, cost));
         let parts = parts.await?.map_err(|error| Error::new(UNKNOWN, error))?;
         Ok(parts.format_for_version(bcrypt::Version::TwoA).into())
+    }
+
+    fn decode_supplied_hash(&self, hashed: &str) -> Result<Bytes> {
+        let wrong = |_| Error::new(INVALID_ARGUMENT, "hashedPassword is not valid base64");
+        let hash = BASE64_STANDARD.decode(hashed).map_err(wrong)?;
+        let cost_max = self.bcrypt_cost.max(SUPPLIED_COST_MAX);
+        // No login matches a hash that cannot be parsed, so that one costs nothing.
+        let parts = String::from_utf8_lossy(&hash).parse::<bcrypt::HashParts>();
+        if parts.is_ok_and(|parts| parts.get_cost() > cost_max) {
+            let text = format!(
+                "hashedPassword has a bcrypt cost above {cost_max}. Hash the password with a \
+                 lower cost, or raise --bcrypt-cost"
+            );
+            return Err(Error::new(INVALID_ARGUMENT, text));
+        }
+        Ok(hash.into())
     }
 
     pub async fn verify(&self, password: String, hash: Bytes) -> Result<bool> {

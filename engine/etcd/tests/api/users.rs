@@ -4,6 +4,7 @@
 use crate::common::members::Members;
 use crate::common::script::Session;
 use crate::common::{assert_has, output};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_etcd::api::error::UNAVAILABLE;
 use quorate_etcd::api::messages::*;
 use quorate_testbed::FailureDetection;
@@ -202,6 +203,24 @@ fn lock_waiter_that_loses_permission_leaves_the_queue() {
          until get {key: alock/, end: alock0} => {count: 1, kvs: [{create_revision: 4}]}",
     );
     assert_has(&waiting.join().unwrap().to_string(), "permission denied");
+}
+
+#[test]
+fn supplied_hash_is_refused_if_a_login_would_take_too_long() {
+    let members = with_auth(1, "");
+    let root = root(&members, 0);
+    let set_hash = |cost: &str| {
+        let hash = bcrypt::hash("new", 4).unwrap().replacen("$04$", cost, 1);
+        let hash = BASE64_STANDARD.encode(hash);
+        root.call(&format!(
+            "UserChangePassword {{Name: ann, hashedPassword: '{hash}'}}"
+        ))
+    };
+    assert_has(&set_hash("$31$").unwrap_err().text, "bcrypt cost above 14");
+    set_hash("$04$").unwrap();
+    members
+        .session(0)
+        .run("Authenticate {Name: ann, password: new}");
 }
 
 #[test]
