@@ -28,6 +28,7 @@ pub use logged::backups::{
     describe_added_access, has_users_or_acls,
 };
 pub use logged::changes::PlannedAccessChange;
+pub use logged::editor::access_tables_percent;
 pub use logged::promotion::NodeAuthSource;
 pub use logged::switch::SecurityFileImport;
 pub use logged::view::{ReplicatedAccessState, is_import_complete};

@@ -87,7 +87,7 @@ impl LimitWarnings {
     }
 }
 
-const LIMIT_COUNT: usize = 6;
+const LIMIT_COUNT: usize = 7;
 
 /// Returns the limits that can refuse writes. The quota comes first.
 fn limits(replica: &Replica, keys: Option<KeyIndexStats>) -> [Limit; LIMIT_COUNT] {
@@ -135,6 +135,12 @@ fn limits(replica: &Replica, keys: Option<KeyIndexStats>) -> [Limit; LIMIT_COUNT
             subject: "its quota for the records of consumer groups",
             advice: "At that limit, offset commits are refused. Set a cleanup.policy, or raise \
                      log.max.bytes",
+        },
+        Limit {
+            used: replica.access_tables_percent() as u64,
+            max: Some(100),
+            subject: "100 % of its space for users and ACLs",
+            advice: "At that limit, new users or ACLs are refused. Remove unused ones",
         },
     ]
 }

@@ -5,7 +5,7 @@ use super::Replica;
 use crate::now::Now;
 use quorate_format::{access_edits_in_batch, build_access_edits_batch, no_op_batch};
 use quorate_raft::{Generation, Offset, Role};
-use quorate_security::is_import_complete;
+use quorate_security::{access_tables_percent, is_import_complete};
 use quorate_storage::{AccessTables, DerivedState, StampedBatch};
 use std::sync::Arc;
 
@@ -13,6 +13,15 @@ use std::sync::Arc;
 pub(crate) type AccessTablesVersion = (Generation, Offset, Option<Arc<AccessTables>>);
 
 impl Replica {
+    /// Returns how much of the log's space for users and ACL rules is used, in percent.
+    #[must_use]
+    pub fn access_tables_percent(&self) -> usize {
+        let tables = self
+            .derived_state()
+            .and_then(|log| log.access_tables.as_deref());
+        tables.map_or(0, access_tables_percent)
+    }
+
     /// Queues the new access tables for the client service if `batch` changes users or ACL rules.
     pub(super) fn queue_access_tables(&mut self, batch: &StampedBatch) {
         if access_edits_in_batch(&batch.bytes).is_some()

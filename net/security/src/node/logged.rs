@@ -14,7 +14,7 @@ mod admission;
 pub(super) mod backups;
 pub(super) mod changes;
 pub(super) mod drift;
-mod editor;
+pub(super) mod editor;
 pub(super) mod groups;
 mod invariants;
 pub(super) mod lists;

@@ -344,3 +344,32 @@ impl AccessTablesEditor {
         self.set_entry(AccessControlTable::Resources, &row, &[], value);
     }
 }
+
+/// Returns how full `tables` are, in percent of the limit that they are closest to.
+#[must_use]
+pub fn access_tables_percent(tables: &AccessTables) -> usize {
+    let users = 100 * tables.row_count(AccessControlTable::Users) / USERS_MAX;
+    let rules = 100 * tables.entry_count(AccessControlTable::Rules) / RULES_MAX;
+    let bytes = 100 * (tables.encoded_bytes() + ENTRY_BYTES_MAX) / AccessTables::ENCODED_BYTES_MAX;
+    users.max(rules).max(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_are_as_full_as_their_nearest_limit() {
+        let mut tables = AccessTables::default();
+        assert_eq!(access_tables_percent(&tables), 0);
+        for number in 0..USERS_MAX * 9 / 10 {
+            tables.apply(AccessControlEdit::Set {
+                table: AccessControlTable::Users,
+                row: &number.to_be_bytes(),
+                key: b"mechanism",
+                value: Some(b"credential"),
+            });
+        }
+        assert_eq!(access_tables_percent(&tables), 90);
+    }
+}
