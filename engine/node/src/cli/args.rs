@@ -579,7 +579,7 @@ pub(super) struct TailArgs {
     /// Wait for new records at the end of the log
     #[arg(long, short)]
     pub follow: bool,
-    /// Skip the overwritten records that compaction has removed
+    /// Skip the overwritten records that compaction has removed, and continue after a restore
     #[arg(long)]
     pub allow_skips: bool,
     /// Print one JSON object per record

@@ -60,6 +60,12 @@ pub enum CliError {
     /// A reader cannot continue, because the records at its position are gone.
     #[error(transparent)]
     Gap(BatchStreamError),
+    /// The log was restored or recovered while a reader was at this offset.
+    #[error(
+        "the log was restored or recovered, so printed records before offset {0} may be gone. \
+         Read the log again from its start, or accept that with --allow-skips"
+    )]
+    Restored(Offset),
     /// The command gave up waiting for the quorum to complete the request.
     #[error("gave up after {seconds} s: {answers}")]
     NoAnswer {
@@ -392,7 +398,7 @@ impl CliError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Server(error) => error.exit_code(),
-            Self::Gap(_) => 7,
+            Self::Gap(_) | Self::Restored(_) => 7,
             _ => 1,
         }
     }

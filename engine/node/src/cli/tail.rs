@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::collections::VecDeque;
 use std::io;
+use std::mem::replace;
 use std::ops::Range;
 
 /// Prints committed records, starting at `--from`, at the last `--lines` or at the beginning of the
@@ -69,6 +70,7 @@ async fn print_from(
     if let Some(count) = args.lines {
         from = find_tail_start_offset(client, from..end, count).await?;
     }
+    let mut restored_at = client.restored_at();
     let mut may_use_replicas = args.source.replicas.is_some();
     let mut stream = BatchStream::new(from, BatchSource::Replicas);
     match args.from {
@@ -80,6 +82,13 @@ async fn print_from(
     loop {
         let leader = client.leader_address().cloned();
         while fetch_more(client, &mut stream, (!args.follow).then_some(end)).await? {
+            if replace(&mut restored_at, client.restored_at()) != restored_at {
+                let error = CliError::Restored(stream.position());
+                if !args.allow_skips {
+                    return Err(error);
+                }
+                tracing::warn!("{error}");
+            }
             visit_records(&mut stream, |record| printer.print(record))?;
             printer.out.flush()?;
         }
@@ -107,7 +116,6 @@ async fn fetch_more(
     stream: &mut BatchStream,
     end: Option<Offset>,
 ) -> Result<bool, CliError> {
-    let restored_at = client.restored_at();
     let has_fetched = match end {
         Some(end) => stream.fetch_before(client, end).await,
         None => match stream.fetch(client).await {
@@ -118,12 +126,6 @@ async fn fetch_more(
             fetched => fetched.map(|()| true),
         },
     };
-    if client.restored_at() != restored_at {
-        tracing::warn!(
-            "the log was restored or recovered, so printed records before offset {} may be gone",
-            stream.position()
-        );
-    }
     has_fetched.map_err(|error| match error.is_out_of_range() {
         true => CliError::Gap(error),
         false => error.into(),

@@ -1,10 +1,11 @@
-//! Tests that readers fail rather than pass a compaction or a rollback, and only if they have to.
+//! Tests that readers fail rather than pass a compaction, a restore or a rollback, and only if
+//! they have to.
 
 use super::archives::copy_tree;
 use super::client_services::{compact_past, run_command, until};
 use super::restoring::SMALL;
-use crate::common::keys::{client_of, set_policy};
-use crate::common::{TestResult, WAIT_TIMEOUT, scratch_dir, voter};
+use crate::common::keys::{client_of, restore, set_policy, with_conditions};
+use crate::common::{TestResult, WAIT_TIMEOUT, fixed_voter, scratch_dir, voter};
 use quorate_client::internal::{BatchSource, BatchStream};
 use quorate_client::{ClientBuilder, KeyError, Start};
 use quorate_testbed::{Process, Voters};
@@ -96,6 +97,11 @@ async fn reader_behind_a_compaction_gets_the_original_records_or_fails() -> Test
         let printed = run_command(&voter, &[&["tail"], flags].concat()).expect_success();
         assert!(printed.contains("key = new") && !printed.contains("key = old"));
     }
+
+    // A later policy does not bring the records back.
+    set_policy(&voter, &["cleanup.policy=delete"]).expect_success();
+    let refused = client.records(old).await?.next().await;
+    assert!(matches!(refused, Some(Err(KeyError::Compacted(at))) if at == old));
     Ok(())
 }
 
@@ -120,6 +126,23 @@ async fn idle_readers_pass_the_control_records_at_the_end_of_the_log() -> TestRe
     assert_eq!(watch.next().await?[0].offset, offset);
     assert_eq!(records.next().await.expect("no end")?.offset, offset);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tail_continues_after_a_restore_only_if_it_may_skip() -> TestResult {
+    let mut voter = with_conditions(fixed_voter().start()?);
+    let dir = scratch_dir();
+    let backup = dir.path().join("backup");
+    client_of(&voter).await?.put("kept", "").await?;
+    run_command(&voter, &["snapshot", "save", &backup.to_string_lossy()]).expect_success();
+    client_of(&voter).await?.put("lost", "").await?;
+    let mut strict = Tail::start(&voter, &[])?;
+    let mut skipping = Tail::start(&voter, &["--allow-skips"])?;
+    assert!(strict.prints("lost") && skipping.prints("lost"));
+    restore(&mut voter, &backup)?;
+    client_of(&voter).await?.put("new", "").await?;
+    assert!(skipping.prints("new"));
+    strict.assert_fails_before("new")
 }
 
 #[tokio::test(flavor = "multi_thread")]

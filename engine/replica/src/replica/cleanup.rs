@@ -185,6 +185,16 @@ impl Replica {
             .is_some_and(SnapshotInfo::may_have_duplicate_keys)
     }
 
+    /// Returns whether a compaction may have removed records at `from`, also under an earlier
+    /// policy. Otherwise a snapshot is a backup, or has lost only records before the log start.
+    pub(crate) fn may_have_compacted(&self, from: Offset) -> bool {
+        let is_compacted =
+            |snapshot: &SnapshotInfo| snapshot.has_records() && !snapshot.may_have_duplicate_keys();
+        self.cleanup_policy().cleanup == Cleanup::Compact
+            || from < self.cleaner.known_quorum_compacted_end()
+            || self.snapshot().is_some_and(is_compacted)
+    }
+
     /// Returns whether a read at `from` must wait for the next compaction. A new voter may still
     /// hold values whose tombstones the other voters are about to remove.
     pub(super) fn awaits_compaction(&self, from: Offset) -> bool {

@@ -6,7 +6,6 @@
 
 use crate::client_service::reader::ConsumerFetch;
 use crate::replica::Replica;
-use quorate_format::Cleanup;
 use quorate_raft::{ErrorCode, OffsetAndEpoch, Role};
 use quorate_wire::fetch::{CommittedEnd, FetchPartitionResponse};
 
@@ -25,10 +24,9 @@ pub(super) fn report_committed_end(replica: &Replica, response: &mut FetchPartit
 /// then miss values that were overwritten. Kafka's clients have no use for that.
 #[inline]
 pub(super) fn report_if_reading_snapshot(replica: &Replica, reader: &mut ConsumerFetch) {
-    // The snapshot of any other log is a backup, or has lost only records before the log start.
-    let is_wanted = reader.key_filter.is_some()
-        || reader.wants_committed_end && replica.cleanup_policy().cleanup == Cleanup::Compact;
     let from = reader.next_read_offset;
+    let is_wanted = reader.key_filter.is_some()
+        || reader.wants_committed_end && replica.may_have_compacted(from);
     if !is_wanted || reader.prefers_uncompacted && replica.serves_uncompacted(from) {
         return;
     }
