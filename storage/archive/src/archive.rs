@@ -4,6 +4,7 @@ use crate::bucket::Bucket;
 use crate::commit::{COMMIT_NAME, Commit};
 use crate::directory::Directory;
 use crate::error::ArchiveError;
+use crate::small_files::SmallFiles;
 use crate::store::{Store, Tail};
 use std::env;
 use std::ffi::OsString;
@@ -22,6 +23,8 @@ pub struct Archive {
     pub(crate) store: Arc<dyn Store>,
     /// The last commit, if its file is not listed. That file is then read through the commit.
     pub(crate) unlisted: Option<Arc<Commit>>,
+    /// The small files that have been read, if they are worth keeping for the next pass.
+    pub(crate) small_files: Option<Arc<SmallFiles>>,
 }
 
 impl Archive {
@@ -50,6 +53,7 @@ impl Archive {
             location: location.to_owned(),
             store,
             unlisted: None,
+            small_files: None,
         })
     }
 

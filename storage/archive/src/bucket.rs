@@ -29,6 +29,7 @@ mod transport;
 
 use crate::commit::{COMMIT_NAME, Commit};
 use crate::error::ArchiveError;
+use crate::layout::is_later;
 use crate::store::{Store, Tail, Upload, old_pruning_marker};
 use bytes::Bytes;
 use client::Client;
@@ -206,7 +207,12 @@ impl Store for Bucket {
         if tag.is_none() {
             self.test_later_requests(prunes)?;
         }
-        let lost = match record.as_ref().and_then(Commit::decode) {
+        // In a copy of a bucket, `.commit` can be so old that its chain has been pruned.
+        let is_current = |commit: &Commit| {
+            let chain = commit.name.split('/').next().unwrap_or_default();
+            !names.iter().any(|name| is_later(name, chain))
+        };
+        let lost = match record.as_ref().and_then(Commit::decode).filter(is_current) {
             Some(commit) if !self.complete_if_needed(&commit)? => Some(commit.name),
             _ => None,
         };

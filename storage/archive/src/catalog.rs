@@ -57,6 +57,7 @@ impl Catalog {
         archive_id: Option<i64>,
         checks_content: bool,
     ) -> Result<Self, ArchiveError> {
+        root.small_files = (is_bucket(&root.location) && !checks_content).then(Arc::default);
         let mut manifests = BTreeMap::new();
         let mut faults = BTreeMap::new();
         let (mut directories, mut earlier_directories) = partition_chain_directories(&root)?;

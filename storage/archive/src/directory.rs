@@ -115,12 +115,22 @@ impl Store for Directory {
         }))
     }
 
-    fn remove_chain(&self, directory: &str, _files: &[String]) -> Result<(), ArchiveError> {
+    fn remove_chain(&self, directory: &str, files: &[String]) -> Result<(), ArchiveError> {
         let path = self.root.join(directory);
         let pruned = self.root.join(PRUNED_DIRECTORY_NAME);
         fs::rename(&path, &pruned).map_err(ArchiveError::io("remove", &path))?;
         sync_directory(&self.root)?;
-        fs::remove_dir_all(&pruned).map_err(ArchiveError::io("remove", &pruned))
+        for file in files {
+            let file = pruned.join(file.split_once('/').expect("a file has a directory").1);
+            remove_if_present(&file, |path| fs::remove_file(path))?;
+        }
+        for entry in fs::read_dir(&pruned).into_iter().flatten().flatten() {
+            // This fails for all but empty directories.
+            let _ = fs::remove_dir(entry.path());
+        }
+        // What is left belongs to somebody else.
+        (fs::remove_dir(&pruned).or_else(|_| fs::rename(&pruned, &path)))
+            .map_err(ArchiveError::io("remove", &pruned))
     }
 }
 

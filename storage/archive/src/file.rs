@@ -113,7 +113,9 @@ impl StoredFile {
             let tail = root.read_tail(name, count as u64)?;
             tail.ok_or_else(|| bad_file(MISSING))
         };
-        let mut tail = read_tail(TAIL_BYTES)?;
+        let kept = root.small_files.as_ref().and_then(|files| files.get(name));
+        let is_kept = kept.is_some();
+        let mut tail = kept.map_or_else(|| read_tail(TAIL_BYTES), Ok)?;
         let mut manifest = parse_manifest(&tail);
         if manifest.is_none() {
             // The manifest may be longer. And a second read confirms any damage.
@@ -124,6 +126,9 @@ impl StoredFile {
         let manifest = manifest.ok_or_else(|| bad_file(fault))?;
         if manifest.path() != name {
             return Err(bad_file(&format!("has the content of {}", manifest.path())));
+        }
+        if let Some(files) = root.small_files.as_ref().filter(|_| !is_kept) {
+            files.keep(name, &tail);
         }
         Ok(Self {
             root: root.clone(),

@@ -29,6 +29,7 @@ pub mod progress;
 mod pruning;
 mod replaced;
 mod restore;
+mod small_files;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -6,13 +6,14 @@
 //! run has another id than the moment shows that the moment may have been restored before.
 //!
 //! A copy of a quorum writes to an archive of its own instead. `--own-archive` names that one, and
-//! the same rule applies to it.
+//! the same rule applies to it. It also applies to a newer archive in the same place, which
+//! `--archive-id` has passed over.
 
 use crate::archive::Archive;
 use crate::catalog::Catalog;
 use crate::chains::Chain;
 use crate::error::ArchiveError;
-use crate::layout::chain_directories;
+use crate::layout::{archive_id_of, chain_directories};
 use crate::manifest::Manifest;
 use crate::time::format_time;
 use std::path::Path;
@@ -29,8 +30,8 @@ impl Catalog {
     }
 
     /// Checks that no cluster has replaced that of the chain with the number `moment_chain`, in
-    /// this archive or in `own_archive`. `replaceable` has the ids of the clusters that the
-    /// operator gives up, separated by commas.
+    /// this archive, a newer one in the same place, or `own_archive`. `replaceable` has the ids of
+    /// the clusters that the operator gives up, separated by commas.
     ///
     /// # Errors
     /// Fails if a newest run is from another cluster, or if `own_archive` cannot be read.
@@ -44,8 +45,12 @@ impl Catalog {
             return Ok(());
         };
         let own = own_archive.map(read_own_archive).transpose()?.flatten();
+        let newest_chain = chain_directories(&self.root)?.pop();
+        let newer = (newest_chain.as_deref().and_then(archive_id_of) > Some(moment.archive_id))
+            .then(|| Self::read_from(self.root.clone(), None, false))
+            .transpose()?;
         let mut given_up = Vec::from_iter(replaceable.into_iter().flat_map(|ids| ids.split(',')));
-        for catalog in own.iter().chain([self]) {
+        for catalog in own.iter().chain(&newer).chain([self]) {
             let Some(newest) = catalog.runs_since(0).next_back() else {
                 continue;
             };

@@ -142,6 +142,18 @@ fn chain_stays_while_the_next_base_is_damaged() {
 }
 
 #[test]
+fn pruning_leaves_the_files_of_others() {
+    let mut archiver = Archiver::new();
+    let base = archiver.run(1000 * DAY_MS, WEEK, 1);
+    let base = archiver.dir.path().join(base.path());
+    let note = base.with_file_name("SHA256SUMS");
+    File::create(&note).expect("a file");
+    archiver.run_daily(1001..1040);
+    assert!(archiver.oldest_day() > 1020);
+    assert!(note.exists() && !base.exists());
+}
+
+#[test]
 fn very_short_period_waits_a_day_before_it_removes_a_long_history() {
     let mut archiver = Archiver::new();
     archiver.run_daily(1000..1005);

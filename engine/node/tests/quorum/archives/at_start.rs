@@ -86,6 +86,29 @@ fn flag_that_stays_set_restores_only_once() -> TestResult {
 }
 
 #[test]
+fn archive_id_does_not_pass_over_the_archive_of_the_restored_quorum() -> TestResult {
+    let (original, off_site, next) = (super::single_voter()?, Archive::new(), Archive::new());
+    off_site.update_from(&original, &[]);
+    let chain = std::fs::read_dir(&off_site.dir)?
+        .flatten()
+        .map(|one| one.file_name());
+    let chain = chain.max().expect("a chain").display().to_string();
+    let (_, id) = chain.rsplit_once('-').expect("an id");
+    let [place, time] = flags_for_now(&off_site, &original);
+    let flags = [&*place, &time, "--archive-id", id];
+    let mut restored = Started::new(1)?;
+    restored.start_with(1, &flags);
+    restored.put("key", "newer");
+    next.update_from(&restored, &[]);
+    super::copy_tree(next.dir.as_ref(), off_site.dir.as_ref())?;
+
+    wipe(&mut restored, &[1]);
+    let refusal = restored.expect_refused_start(1, &flags).stderr;
+    assert!(refusal.contains("already been replaced"), "{refusal}");
+    Ok(())
+}
+
+#[test]
 fn copy_that_has_an_archive_of_its_own_refuses_its_first_moment() -> TestResult {
     let (original, archive, own) = (super::single_voter()?, Archive::new(), Archive::new());
     archive.update_from(&original, &[]);
