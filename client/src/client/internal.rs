@@ -6,6 +6,7 @@
 mod access;
 mod backup;
 mod batch_stream;
+mod changes;
 mod lock_keys;
 mod nodes;
 mod reassignment;

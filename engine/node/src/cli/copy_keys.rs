@@ -12,7 +12,7 @@ use super::error::{CliError, Failure};
 use super::output::{escape_control_chars, ignore_broken_pipe};
 use super::shell_word;
 use quorate_client::internal::{BatchSource, BatchStream};
-use quorate_client::{Client, ClientBuilder, Condition, Entry};
+use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError};
 use quorate_format::{BatchRecordFilter, TTL_HEADER};
 use quorate_raft::Offset;
 use quorate_security::ClientSecurity;
@@ -121,7 +121,8 @@ async fn copy_keys(
         None => None,
     };
     let prefix = args.prefix.as_bytes();
-    let present = target.list(prefix).await?.entries;
+    let listing = target.list(prefix).await?;
+    let (present, listed_end) = (listing.entries, listing.end);
     let entries = source.list(prefix).await?.entries;
     if let Some((first_put, end)) = first_put.zip(served_end)
         && let Some(Entry { key, offset, .. }) = find_difference(&entries, &present, end)
@@ -151,10 +152,13 @@ async fn copy_keys(
                 print_note(&entry.key, "exists with another value, which stays")?;
                 continue;
             }
-            Some(current) if entry.offset >= current.offset => {
-                let note = "stays, because the source has that put too. Serve an earlier moment";
-                print_note(&entry.key, note)?;
-                continue;
+            Some(_) if let Some(first_put) = first_put.filter(|first| entry.offset >= *first) => {
+                let fault = format!(
+                    "the source has the wrong put of {} at offset {} too",
+                    escape_control_chars(&entry.key),
+                    entry.offset
+                );
+                return Err(wrong_source_error(&fault, first_put));
             }
             Some(current) => current.unchanged(),
         };
@@ -170,6 +174,9 @@ async fn copy_keys(
             );
         }
         print_note(&created.key, &note)?;
+    }
+    if first_put.is_none() {
+        remove_outdated_keys(source, target, prefix, listed_end, &mut copies).await?;
     }
     remove_expiring_keys(source, &mut copies).await?;
     let state = match args.undo_puts {
@@ -187,6 +194,48 @@ async fn copy_keys(
         copies.len()
     ))?;
     write::write_and_print(target, &copies, args.dry_run).await
+}
+
+/// Removes the keys from `copies` that had another value when they were last deleted, as far as the
+/// target's log before `end` still shows that.
+async fn remove_outdated_keys(
+    source: &mut Client,
+    target: &mut Client,
+    prefix: &[u8],
+    end: Offset,
+    copies: &mut Vec<KeyCopy>,
+) -> Result<(), Failure> {
+    let cluster_id = target.describe_cluster().await?.cluster_id;
+    let moment = ServedMoment::of(&source.describe_cluster().await?);
+    let Some(moment) = moment.filter(|moment| moment.cluster_id == cluster_id) else {
+        return Ok(());
+    };
+    let values = copies
+        .iter()
+        .map(|copy| (&copy.entry.key, &copy.entry.value));
+    let (values, mut later_puts) = (BTreeMap::from_iter(values), BTreeMap::new());
+    let visited = target.visit_changes(prefix, moment.end..end, |change| {
+        if let Some((value, copied)) = change.value.zip(values.get(&change.key)) {
+            later_puts.insert(change.key, (value != **copied).then_some(change.offset));
+        }
+    });
+    match visited.await {
+        Ok(()) | Err(KeyError::ListAgain(_)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    for copy in std::mem::take(copies) {
+        match later_puts.get(&copy.entry.key).copied().flatten() {
+            Some(offset) => {
+                let note = format!(
+                    "got another value at offset {offset}, so it is not copied. To get that \
+                     value, serve a later moment"
+                );
+                print_note(&copy.entry.key, &note)?;
+            }
+            None => copies.push(copy),
+        }
+    }
+    Ok(())
 }
 
 /// Removes the keys with a TTL from `copies`. Nobody would renew such a copy, and without its TTL

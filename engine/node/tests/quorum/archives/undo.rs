@@ -93,14 +93,33 @@ fn wrong_puts_are_undone_unless_their_keys_have_changed_again() -> TestResult {
     let live = nodes.run_client(&["copy-keys", "jobs/", "--from", &nodes.client(1), &undo]);
     assert!(live.stderr.contains("not a scratch quorum"), "{live:?}");
     let too_late = copy_from_before(&last)?;
-    assert!(too_late.stderr.contains("jobs/a stays"), "{too_late:?}");
-    assert_eq!(too_late.stdout, "jobs/c\n");
+    assert!(too_late.stderr.contains("put of jobs/a"), "{too_late:?}");
+    assert!(!too_late.status.success() && too_late.stdout.is_empty());
     let undone = copy_from_before(&first)?;
     assert!(undone.stderr.contains("jobs/new stays"), "{undone:?}");
-    assert_eq!(undone.stdout, "jobs/a\n");
+    assert_eq!(undone.stdout, "jobs/a\njobs/c\n");
     let values = ["a", "b", "c", "new"].map(|key| nodes.get(&format!("jobs/{key}")));
     assert_eq!(values, ["old", "repaired", "old", "wrong"]);
     assert!(!nodes.run_client(&["get", "jobs/gone"]).status.success());
+    Ok(())
+}
+
+#[test]
+fn deleted_key_does_not_come_back_with_a_value_that_it_had_lost_before() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    for key in ["jobs/changed", "jobs/repeated", "jobs/untouched"] {
+        nodes.put(key, "old");
+    }
+    archive.update_from(&nodes, &[]);
+    nodes.put("jobs/changed", "new");
+    nodes.put("jobs/repeated", "old");
+    nodes.until_done(&["delete", "--prefix", "jobs/"]);
+    nodes.put("other", "");
+    let (_scratch, opened) = open(&archive, &[])?;
+    let from = opened["bootstrap_server"].as_str().expect("an address");
+    let copied = nodes.run_client(&["copy-keys", "jobs/", "--from", from]);
+    assert!(copied.stderr.contains("jobs/changed got"), "{copied:?}");
+    assert_eq!(copied.expect_success(), "jobs/repeated\njobs/untouched\n");
     Ok(())
 }
 
