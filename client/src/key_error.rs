@@ -25,8 +25,8 @@ pub enum KeyError {
         "the log does not have all changes from offset {0} on: compaction has removed \
          some, cleanup.policy=delete has removed keys, the log was restored or recovered, the \
          offset belongs to another log, or conditions were turned off. List the keys again, and \
-         watch from the end of that list. If a watch may miss overwritten values, use \
-         --allow-skips or `allow_skips()`"
+         watch from the end of that list. If the cause is a compaction, and the watch may miss \
+         overwritten values, use --allow-skips or `allow_skips()`"
     )]
     ListAgain(Offset),
     /// An argument is invalid.

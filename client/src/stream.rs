@@ -31,6 +31,9 @@ impl Stream {
         let socket = TcpStream::connect(address).await?;
         // Requests are small and latency-sensitive, so disable Nagle's algorithm.
         socket.set_nodelay(true)?;
+        // After an ordinary close, the kernel would go on retransmitting a request that the caller
+        // has given up. Such a write could then overwrite a later one.
+        socket.set_zero_linger()?;
         // Some sandboxes lack this option, which only refines timeouts.
         let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let runtime_id = Handle::current().id();

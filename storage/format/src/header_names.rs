@@ -53,6 +53,13 @@ fn resembles_known_header(name: &[u8]) -> bool {
     (CONDITION_HEADER_NAMES.into_iter().chain([TTL_HEADER])).any(is_typo)
         || words.into_iter().chain(["ttl"]).any(is_shortened)
         || letters.starts_with(b"quoratettl")
+        || letters.starts_with(b"quorateexpir")
+        || letters.starts_with(b"quorateif") && has_word_if(name)
+}
+
+fn has_word_if(name: &[u8]) -> bool {
+    let mut words = name.split(|byte| !byte.is_ascii_alphabetic());
+    words.any(|word| word.eq_ignore_ascii_case(b"if"))
 }
 
 /// Copies the letters of `name` into `buffer` in lowercase, and returns them.
@@ -88,7 +95,8 @@ mod tests {
             quorate.ifAbsent X-Quorate-If-Part quorate.absent quorat.if.offset qourate.if.end \
             kuorate.if.absent quorate.is.absent quorate-if-ofset \u{feff}quorate.if.absent \
             quorate.ttl Quorate-TTL-ms quorate_ttl_s X-Quorate-TTL-ms qourate.ttl.ms \
-            quorate.tll.ms quorat.ttl quorateTtl quorate.ttl.seconds";
+            quorate.tll.ms quorat.ttl quorateTtl quorate.ttl.seconds quorate.if_not_exists \
+            quorate-if-match quorate.expiry.ms quorate.expires";
         for name in misspelt.split(' ').chain([" quorate.if.absent"]) {
             assert!(is_misspelt_header(name.as_bytes()), "{name}");
         }
