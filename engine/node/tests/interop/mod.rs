@@ -23,13 +23,14 @@ mod recipes;
 mod toolchain;
 
 use crate::common::{
-    AuthMethod, Secured, TOPIC, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, read_all,
-    run,
+    AuthMethod, Deadline, Secured, TOPIC, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone,
+    read_all, run,
 };
+use crate::quorum::transfer::ensure_leader;
 use check::{Report, assert_log_clean, assert_read, assert_read_at_least_once};
 use group::{wait_for_commit, wait_for_members};
 use program::Program;
-use quorate_testbed::Voters;
+use quorate_testbed::{Network, Voters};
 use std::path::Path;
 use std::time::Duration;
 use toolchain::Toolchain;
@@ -307,6 +308,28 @@ fn kafkajs_with_its_defaults_survives_a_leader_kill() -> TestResult {
         reading: Reading::GroupOnly,
         api_versions: "Response ApiVersions(key: 18, version: 2)",
     })
+}
+
+#[test]
+fn kafkajs_leaves_a_leader_that_is_cut_off_from_the_other_voters() -> TestResult {
+    let voters = fault_voters(3).network(Network::default()).start()?;
+    ensure_leader(&voters, 1);
+    voters.network().cut_off(1, voters.others(1));
+    let command = KAFKAJS.toolchain.prepare().command(KAFKAJS.program);
+    let arguments = ["write", &voters.address(1), TOPIC, "defaults"];
+    let mut producer = Program::start_with_input(command, &arguments);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
+    for attempt in 0.. {
+        deadline.check("the producer finds the new leader");
+        producer.send(&format!("writer key try-{attempt} note text"));
+        if producer
+            .wait_for_line(&format!("try-{attempt} "))
+            .contains("acked")
+        {
+            break;
+        }
+    }
+    Ok(())
 }
 
 #[test]

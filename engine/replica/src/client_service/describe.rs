@@ -39,6 +39,9 @@ use quorate_wire::metadata::{
 use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
 use std::collections::BTreeSet;
 
+/// The newest version of Metadata that kafkajs knows.
+const KAFKAJS_METADATA_VERSION: i16 = 6;
+
 /// The most problems that a node names as causes for the lack of a leader.
 const NO_LEADER_CAUSES_MAX: usize = 4;
 
@@ -258,7 +261,9 @@ impl Broker {
         let is_listed = |voter: &NodeId| nodes.iter().any(|(id, _)| id == voter);
         let cannot_find_leader = is_cut_off && leader.leader_id.is_none_or(|id| id == own)
             || raft.is_stranded_observer(now.instant);
-        if cannot_find_leader && Self::reported_voter_ids(replica).iter().all(is_listed) {
+        let omits_itself =
+            cannot_find_leader && Self::reported_voter_ids(replica).iter().all(is_listed);
+        if omits_itself {
             nodes.retain(|(id, _)| *id != own);
             leader.leader_id = None;
         }
@@ -298,6 +303,10 @@ impl Broker {
         };
         for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             add_observers_with_racks(partition, &brokers);
+            // kafkajs discards a response with an error, and would never learn of the other nodes.
+            if omits_itself && version == KAFKAJS_METADATA_VERSION {
+                partition.error_code = ErrorCode::NONE;
+            }
         }
         MetadataResponse {
             error_code,
