@@ -99,7 +99,7 @@ async fn reader_behind_a_compaction_gets_the_original_records_or_fails() -> Test
     }
 
     // A later policy does not bring the records back.
-    set_policy(&voter, &["cleanup.policy=delete"]).expect_success();
+    set_policy(&voter, &["cleanup.policy=keep"]).expect_success();
     let refused = client.records(old).await?.next().await;
     assert!(matches!(refused, Some(Err(KeyError::Compacted(at))) if at == old));
     Ok(())
