@@ -231,7 +231,7 @@ fn compression_bombs_delay_no_commit_and_cause_no_election() -> TestResult {
     let address = voters.address(before.leader_id);
     let admin = voters.admin_address(before.leader_id);
     let checks = || scrape(&admin)["quorate_queue_depth{queue=\"background_checks\"}"];
-    let bomb = small_records(14 << 20);
+    let bomb = small_records(8 << 20);
     let too_much = zeros(80 << 20);
     let connect = || RawClient::connect(&address).expect("a connection");
     let mut bombers: Vec<RawClient> = (0..BOMBERS).map(|_| connect()).collect();

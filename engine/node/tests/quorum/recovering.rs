@@ -92,7 +92,9 @@ fn second_recovery_with_more_directories_picks_the_longest_original_log() -> Tes
         &[LOSS_WARNING, "voters 1, 3", "nothing was changed"],
     );
     let piped = quorate(&arguments(&voters, &[2], &[]), "y\n", WAIT_TIMEOUT);
-    assert_refused(&piped, &["nothing was changed", "add --yes"]);
+    assert_eq!(piped.status.code(), Some(1), "{piped:?}");
+    assert!(piped.stdout.contains(LOSS_WARNING), "{piped:?}");
+    assert!(piped.stderr.contains("add --yes"), "{piped:?}");
     let declined = recover_at_terminal(&voters, &[2], "n\n");
     assert_eq!(declined.status.code(), Some(1), "{declined:?}");
     assert!(declined.stdout.contains("Continue?"), "{declined:?}");
