@@ -14,7 +14,9 @@ use super::restoring::{SMALL, log_start};
 use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
 };
-use crate::common::{TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, pause, s, wait_for};
+use crate::common::{
+    QUORATE, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, pause, s, wait_for,
+};
 use appender::{Stream, check_streams, count_incomplete, push_streams};
 use fastrand::Rng;
 use futures_util::StreamExt;
@@ -363,7 +365,11 @@ async fn appender_results_match_the_log_during_faults_and_compaction() -> TestRe
 async fn appender_results_match_the_log_when_a_leader_of_the_last_release_takes_over() -> TestResult
 {
     let old = last_release();
-    let (voters, network) = relayed(fault_voters(3).configure()?)?;
+    // Only a quorum that the last release has founded can go back to it.
+    let (mut voters, network) = relayed(fault_voters(3).program(&old).configure()?)?;
+    for id in 1..=3 {
+        switch(&mut voters, id, QUORATE.as_ref())?;
+    }
     let mut scenario = Scenario::start_on(voters, network).await?;
     scenario.progress.wait_for_writes();
     let leader = scenario.voters.leader()?.leader_id;

@@ -528,7 +528,8 @@ fn secured_quorum_of_the_last_release_upgrades_and_imports_acls_under_load() -> 
         quorate(&Vec::from_iter(words.split(' ')), "line\n", WAIT_TIMEOUT)
     };
     let backup = secured.file("backup").display().to_string();
-    let save = ["snapshot", "save", &backup, "--without-users"];
+    // The last release's command makes this backup.
+    let save = ["snapshot", "save", &backup];
     let appended = AtomicUsize::new(0);
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| -> TestResult {
