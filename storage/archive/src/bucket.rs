@@ -29,7 +29,7 @@ mod transport;
 
 use crate::commit::{COMMIT_NAME, Commit};
 use crate::error::ArchiveError;
-use crate::layout::is_later;
+use crate::names::is_later;
 use crate::store::{Store, Tail, Upload, old_pruning_marker};
 use bytes::Bytes;
 use client::Client;

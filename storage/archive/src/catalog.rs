@@ -6,10 +6,9 @@ use crate::chains::{Chain, assemble};
 use crate::commit::Commit;
 use crate::error::{ArchiveError, MISSING};
 use crate::file::{StoredFile, read_ahead};
-use crate::layout::{
-    archive_id_of, archive_id_of_file, chain_files, is_later, partition_chain_directories,
-};
+use crate::layout::{chain_files, partition_chain_directories};
 use crate::manifest::Manifest;
+use crate::names::{archive_id_of, archive_id_of_file, is_later};
 use crate::time::format_time;
 use quorate_storage::BackupMetadata;
 use std::collections::{BTreeMap, BTreeSet};

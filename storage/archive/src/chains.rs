@@ -9,8 +9,8 @@
 //! without records does not end the chain.
 
 use crate::error::{ArchiveError, MISSING};
-use crate::layout::leading_number;
 use crate::manifest::{FileLink, Manifest};
+use crate::names::leading_number;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// A base and its pieces.

@@ -3,12 +3,7 @@
 
 use crate::archive::Archive;
 use crate::error::ArchiveError;
-
-/// Returns the number with which the last component of `path` begins.
-pub(crate) fn leading_number(path: &str) -> Option<u32> {
-    let name = path.rsplit('/').next()?;
-    name.split('-').next()?.parse().ok()
-}
+use crate::names::{archive_id_of, leading_number};
 
 /// Returns the paths in the archive's directory `parent` whose names are numbered and satisfy
 /// `is_wanted`, in the order of their numbers.
@@ -27,16 +22,6 @@ fn list(
     }
     paths.sort_unstable();
     Ok(paths.into_iter().map(|(_, path)| path).collect())
-}
-
-/// Returns the id of the archive that has the chain directory `name`, or `None` for another name.
-pub(crate) fn archive_id_of(name: &str) -> Option<i64> {
-    let is_history = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
-    match name.split('-').collect::<Vec<_>>()[..] {
-        [_, history] if is_history(history) => Some(0),
-        [_, history, id] if is_history(history) => id.parse().ok(),
-        _ => None,
-    }
 }
 
 /// Returns the chain directories of the newest archive in `root`, and those of any earlier ones.
@@ -90,15 +75,4 @@ pub(crate) fn first_file(root: &Archive, chain: &str) -> Result<Option<String>, 
         }
     }
     Ok(None)
-}
-
-/// Returns the id of the archive that has the file `path`.
-pub(crate) fn archive_id_of_file(path: &str) -> Option<i64> {
-    archive_id_of(path.split('/').next()?)
-}
-
-/// Returns whether the file `path` comes from a later run of the same archive than `other`.
-pub(crate) fn is_later(path: &str, other: &str) -> bool {
-    let numbers = |path: &str| Vec::from_iter(path.split('/').map(leading_number));
-    archive_id_of_file(path) == archive_id_of_file(other) && numbers(path) > numbers(other)
 }

@@ -25,6 +25,7 @@ mod file;
 mod layout;
 mod manifest;
 mod moment;
+mod names;
 pub mod progress;
 mod pruning;
 mod replaced;

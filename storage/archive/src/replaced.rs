@@ -13,8 +13,9 @@ use crate::archive::Archive;
 use crate::catalog::Catalog;
 use crate::chains::Chain;
 use crate::error::ArchiveError;
-use crate::layout::{archive_id_of, chain_directories};
+use crate::layout::chain_directories;
 use crate::manifest::Manifest;
+use crate::names::archive_id_of;
 use crate::time::format_time;
 use std::path::Path;
 

@@ -4,10 +4,9 @@ use crate::archive::Archive;
 use crate::check::check_chain;
 use crate::error::{ArchiveError, MISSING};
 use crate::file::{NewFile, StoredFile};
-use crate::layout::{
-    archive_id_of, chain_directories, file_directories, files, first_file, is_later, leading_number,
-};
+use crate::layout::{chain_directories, file_directories, files, first_file};
 use crate::manifest::{FILES_PER_DIRECTORY, Manifest};
+use crate::names::{archive_id_of, is_later, leading_number};
 use crate::upkeep::{CheckPosition, SHORT_PERIOD, Upkeep};
 use quorate_storage::BackupMetadata;
 use std::path::Path;
