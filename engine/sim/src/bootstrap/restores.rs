@@ -11,7 +11,7 @@ use crate::world::queue::{MS, S};
 use crate::world::setup::{
     NodeConfig, build_voters_record, empty_disk, initial_voters, log_dir, voter_ids,
 };
-use quorate_format::{BatchHeader, CleanupPolicy, ConditionSettings, LoggedVoters, stamp};
+use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, ConditionSettings, LoggedVoters, stamp};
 use quorate_raft::{
     Epoch, Offset, OffsetAndEpoch, RestoreGapState, Role, ms_until_clock_passes_epoch,
 };
@@ -184,6 +184,12 @@ fn is_leader_with_undecided_gap(site: &BootstrapSim<'_>, host: usize) -> bool {
     })
 }
 
+/// Returns whether the log of `host` has a policy that moves its start.
+fn is_compacted(site: &BootstrapSim<'_>, host: usize) -> bool {
+    let running = site.hosts[host].node.running_state.as_ref();
+    running.is_some_and(|one| one.member.replica.log_keeping().policy.cleanup == Cleanup::Compact)
+}
+
 /// Checks that all restored logs start at the same offset, even after a restart. The start is
 /// derived from the wall clock's current second, so without clock skew no record may be appended
 /// until that second has passed.
@@ -205,7 +211,8 @@ fn check_restored_log_start(
             && ms_until_clock_passes_epoch(start.epoch, wall_ms) > 0;
         let is_wrong = match raft.restore_gap() {
             RestoreGapState::Settled => {
-                *agreed.get_or_insert(start) != start || !is_after_gap || is_early
+                let has_moved = *agreed.get_or_insert(start) != start;
+                has_moved && !is_compacted(site, *host) || !is_after_gap || is_early
             }
             RestoreGapState::Open => is_after_gap,
             RestoreGapState::Agreed => false,
