@@ -488,7 +488,8 @@ fn put_back(nodes: &mut Started, ids: &[u16]) {
     nodes.put("key", "new");
     nodes.wait_for_voters();
     ids.iter().for_each(|id| nodes.kill(*id));
-    for &id in ids {
+    // The newest copy starts first, as the manual asks. It would otherwise stay out.
+    for &id in ids.iter().rev() {
         fs::remove_dir_all(nodes.dir(id)).expect("the original");
         fs::rename(nodes.dir(id + ELSEWHERE), nodes.dir(id)).expect("the copy");
         nodes.start(id);
