@@ -10,6 +10,8 @@ mod example;
 use crate::common::{FIRST_OFFSET, TestResult, voter};
 use futures_util::FutureExt;
 use quorate_client::{Client, ListenerKind, OffsetSpec, batch, run};
+use std::io::ErrorKind;
+use tokio::io::AsyncReadExt;
 use tokio::runtime::Builder;
 use tokio::task::yield_now;
 
@@ -37,6 +39,24 @@ fn documented_example_appends_and_reads_on_every_runtime() -> TestResult {
         client.list_offsets(OffsetSpec::Latest).await
     });
     assert_eq!(end?.0, FIRST_OFFSET + 3 * 2);
+    Ok(())
+}
+
+/// After an ordinary close, the kernel would still deliver a request that was given up.
+#[tokio::test]
+async fn abandoned_connection_is_reset() -> TestResult {
+    let server = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let connecting = quorate_client::connect(server.local_addr()?.to_string());
+    let await_request = async {
+        let (mut socket, _) = server.accept().await?;
+        socket.read_u8().await.map(|_| socket)
+    };
+    let mut socket = tokio::select! {
+        connected = connecting => panic!("nobody has responded: {:?}", connected.err()),
+        socket = await_request => socket?,
+    };
+    let ended = socket.read_to_end(&mut Vec::new()).await;
+    assert_eq!(ended.unwrap_err().kind(), ErrorKind::ConnectionReset);
     Ok(())
 }
 
