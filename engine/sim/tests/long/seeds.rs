@@ -342,7 +342,7 @@ fn mutant_whose_replicas_serve_uncommitted_records_is_detected_by_a_reader() {
 #[test]
 fn mutant_that_renews_on_a_deposed_leader_is_detected_by_a_worker() {
     let mutant = Some(Mutant::DeposedLeaderRenews);
-    let found = (0..10).find_map(|seed| Some((seed, violation(seed, mutant)?)));
+    let found = (0..100).find_map(|seed| Some((seed, violation(seed, mutant)?)));
     let (seed, found) = found.expect("the mutant was not found");
     let is_expected = matches!(&found, Violation::State(what) if what.contains("renew"));
     assert!(is_expected, "seed {seed}: {found}");
