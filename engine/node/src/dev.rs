@@ -94,9 +94,9 @@ pub enum DevError {
     /// A voter's configuration or data is missing.
     #[error(
         "{} is incomplete: {} is missing. A voter must not start again without its data. To keep \
-         the records, run the other voters with `quorate server voter-N/server.properties`, and \
-         take a backup with `quorate snapshot save`. For a new quorum, delete the directories of \
-         all voters there",
+         the records, run the other voters with `quorate server -c voter-N/server.properties`, \
+         and take a backup with `quorate snapshot save`. For a new quorum, delete the directories \
+         of all voters there",
         dir.display(), missing.display()
     )]
     Incomplete {
