@@ -29,7 +29,7 @@ mod transport;
 
 use crate::commit::{COMMIT_NAME, Commit};
 use crate::error::ArchiveError;
-use crate::names::is_later;
+use crate::names::{chain_directory_of, is_later};
 use crate::store::{Store, Tail, Upload, old_pruning_marker};
 use bytes::Bytes;
 use client::Client;
@@ -209,7 +209,7 @@ impl Store for Bucket {
         }
         // In a copy of a bucket, `.commit` can be so old that its chain has been pruned.
         let is_current = |commit: &Commit| {
-            let chain = commit.name.split('/').next().unwrap_or_default();
+            let chain = chain_directory_of(&commit.name);
             !names.iter().any(|name| is_later(name, chain))
         };
         let lost = match record.as_ref().and_then(Commit::decode).filter(is_current) {

@@ -10,7 +10,7 @@
 
 use crate::error::{ArchiveError, MISSING};
 use crate::manifest::{FileLink, Manifest};
-use crate::names::leading_number;
+use crate::names::{chain_directory_of, leading_number};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// A base and its pieces.
@@ -45,8 +45,7 @@ impl Chain {
 }
 
 pub(crate) fn chain_number_of(path: &str) -> u32 {
-    let directory = path.split('/').next().unwrap_or_default();
-    leading_number(directory).unwrap_or_default()
+    leading_number(chain_directory_of(path)).unwrap_or_default()
 }
 
 /// Returns the chains, oldest first. `manifests` and `faults` are keyed by paths in the archive.

@@ -5,9 +5,11 @@
 //! names behind, which readers ignore and the next run removes.
 
 use crate::error::ArchiveError;
+use crate::names::is_file_of_run;
 use crate::store::{Store, Tail, Upload};
+use crate::time::now_ms;
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::io::{BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, lchown};
 use std::path::{Path, PathBuf};
@@ -34,6 +36,27 @@ impl Directory {
             root: root.to_owned(),
             lock: OnceLock::new(),
         }
+    }
+
+    /// Deletes the files of the chain that is being pruned, if there is one. If its directory also
+    /// has the files of others, it is then renamed to `rest`.
+    fn clear_pruned_directory(&self, rest: &Path) -> Result<(), ArchiveError> {
+        let pruned = self.root.join(PRUNED_DIRECTORY_NAME);
+        if !pruned.exists() {
+            return Ok(());
+        }
+        let entries = self.list(PRUNED_DIRECTORY_NAME)?;
+        for entry in entries.iter().filter(|entry| pruned.join(entry).is_dir()) {
+            let directory = pruned.join(entry);
+            let names = self.list(&format!("{PRUNED_DIRECTORY_NAME}/{entry}"))?;
+            for name in names.iter().filter(|name| is_file_of_run(name)) {
+                remove_if_present(&directory.join(name))?;
+            }
+            // This fails if other files are left.
+            let _ = fs::remove_dir(directory);
+        }
+        (fs::remove_dir(&pruned).or_else(|_| fs::rename(&pruned, rest)))
+            .map_err(ArchiveError::io("remove", &pruned))
     }
 }
 
@@ -97,10 +120,10 @@ impl Store for Directory {
             )),
         })?;
         self.lock.get_or_init(|| lock);
-        remove_if_present(&root.join(NEW_FILE_NAME), |path| fs::remove_file(path))?;
-        remove_if_present(&root.join(PRUNED_DIRECTORY_NAME), |path| {
-            fs::remove_dir_all(path)
-        })
+        remove_if_present(&root.join(NEW_FILE_NAME))?;
+        // The chain's own name is no longer known.
+        let name_of_rest = format!("left-by-prune-{}", now_ms());
+        self.clear_pruned_directory(&root.join(name_of_rest))
     }
 
     fn create(&self) -> Result<Box<dyn Upload + '_>, ArchiveError> {
@@ -115,22 +138,12 @@ impl Store for Directory {
         }))
     }
 
-    fn remove_chain(&self, directory: &str, files: &[String]) -> Result<(), ArchiveError> {
+    fn remove_chain(&self, directory: &str, _files: &[String]) -> Result<(), ArchiveError> {
         let path = self.root.join(directory);
         let pruned = self.root.join(PRUNED_DIRECTORY_NAME);
         fs::rename(&path, &pruned).map_err(ArchiveError::io("remove", &path))?;
         sync_directory(&self.root)?;
-        for file in files {
-            let file = pruned.join(file.split_once('/').expect("a file has a directory").1);
-            remove_if_present(&file, |path| fs::remove_file(path))?;
-        }
-        for entry in fs::read_dir(&pruned).into_iter().flatten().flatten() {
-            // This fails for all but empty directories.
-            let _ = fs::remove_dir(entry.path());
-        }
-        // What is left belongs to somebody else.
-        (fs::remove_dir(&pruned).or_else(|_| fs::rename(&pruned, &path)))
-            .map_err(ArchiveError::io("remove", &pruned))
+        self.clear_pruned_directory(&path)
     }
 }
 
@@ -195,8 +208,8 @@ fn sync_directory(path: &Path) -> Result<(), ArchiveError> {
     }
 }
 
-fn remove_if_present(path: &Path, remove: fn(&Path) -> io::Result<()>) -> Result<(), ArchiveError> {
-    match remove(path) {
+fn remove_if_present(path: &Path) -> Result<(), ArchiveError> {
+    match fs::remove_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(ArchiveError::io("remove", path)),
     }

@@ -3,7 +3,7 @@
 
 use crate::archive::Archive;
 use crate::error::ArchiveError;
-use crate::names::{archive_id_of, leading_number};
+use crate::names::{archive_id_of, is_file_of_run, leading_number};
 
 /// Returns the paths in the archive's directory `parent` whose names are numbered and satisfy
 /// `is_wanted`, in the order of their numbers.
@@ -48,14 +48,7 @@ pub(crate) fn file_directories(root: &Archive, chain: &str) -> Result<Vec<String
 
 /// Returns the files in one of those directories, oldest first.
 pub(crate) fn files(root: &Archive, directory: &str) -> Result<Vec<String>, ArchiveError> {
-    list(root, directory, |name| {
-        let stem = (name.strip_suffix(".base")).or_else(|| name.strip_suffix(".piece"));
-        stem.is_some_and(|stem| stem.split('-').map(is_number).eq([true; 3]))
-    })
-}
-
-fn is_number(text: &str) -> bool {
-    text.parse::<u64>().is_ok()
+    list(root, directory, is_file_of_run)
 }
 
 /// Returns all files of a chain, oldest first.

@@ -3,6 +3,7 @@
 use crate::chains::{Chain, chain_number_of};
 use crate::error::ArchiveError;
 use crate::manifest::{FileLink, Manifest};
+use crate::names::chain_directory_of;
 use crate::time::format_time;
 
 /// How much older than the requested time a run may be without a warning.
@@ -86,27 +87,28 @@ pub(crate) fn select<'a>(
 /// Leaves out the chains of a replaced quorum that have reached a copy late, if its successor had
 /// written by `time_ms`. They have higher numbers, but do not continue the successor's newer runs.
 fn without_late_chains<'a, 'b>(chains: &'b [&'a Chain], time_ms: i64) -> &'b [&'a Chain] {
-    let is_followed_by_late_chains = |index: &usize| {
-        let (runs, later) = (&chains[*index].runs, &chains[index + 1..]);
-        let is_late = |chain: &&Chain, own: &Manifest| {
-            let is_older = |run: &Manifest| {
-                run.ended_ms < own.ended_ms
-                    && run.history_id != own.history_id
-                    && (run.previous.as_ref()).is_none_or(|link| !own.shares_chain_with(link))
-            };
-            chain.faults.is_empty() && chain.readable_runs().all(is_older)
-        };
-        let own = runs.iter().rfind(|run| run.ended_ms <= time_ms);
-        own.is_some_and(|own| later.iter().all(|chain| is_late(chain, own)))
-    };
-    let last = (0..chains.len()).find(is_followed_by_late_chains);
-    last.map_or(chains, |index| &chains[..=index])
+    for (index, chain) in chains.iter().enumerate() {
+        let (until_chain, later) = chains.split_at(index + 1);
+        if let Some(run) = chain.runs.iter().rfind(|run| run.ended_ms <= time_ms)
+            && later.iter().all(|other| is_replaced_by(other, run))
+        {
+            return until_chain;
+        }
+    }
+    chains
 }
 
-impl Manifest {
-    fn shares_chain_with(&self, link: &FileLink) -> bool {
-        self.path().split('/').next() == link.path.split('/').next()
-    }
+/// Returns whether `chain` is of another log than the run `newer`, had ended before that run, and
+/// does not continue its chain.
+fn is_replaced_by(chain: &Chain, newer: &Manifest) -> bool {
+    let path = newer.path();
+    let is_of_newer = |link: &FileLink| chain_directory_of(&link.path) == chain_directory_of(&path);
+    let is_replaced = |run: &Manifest| {
+        run.ended_ms < newer.ended_ms
+            && run.history_id != newer.history_id
+            && !run.previous.as_ref().is_some_and(is_of_newer)
+    };
+    chain.faults.is_empty() && chain.readable_runs().all(is_replaced)
 }
 
 /// Returns the refusal of a moment that needs the bad file of `fault`.

@@ -16,9 +16,21 @@ pub(crate) fn archive_id_of(name: &str) -> Option<i64> {
     }
 }
 
+/// Returns the chain directory that has the file `path`.
+pub(crate) fn chain_directory_of(path: &str) -> &str {
+    path.split('/').next().unwrap_or_default()
+}
+
+/// Returns whether `name` is that of a base or a piece.
+pub(crate) fn is_file_of_run(name: &str) -> bool {
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    let stem = (name.strip_suffix(".base")).or_else(|| name.strip_suffix(".piece"));
+    stem.is_some_and(|stem| stem.split('-').map(is_number).eq([true; 3]))
+}
+
 /// Returns the id of the archive that has the file `path`.
 pub(crate) fn archive_id_of_file(path: &str) -> Option<i64> {
-    archive_id_of(path.split('/').next()?)
+    archive_id_of(chain_directory_of(path))
 }
 
 /// Returns whether the file `path` comes from a later run of the same archive than `other`.

@@ -5,7 +5,7 @@ use crate::{ArchiveWriter, Manifest};
 use quorate_format::LoggedVoters;
 use quorate_storage::{BackupMetadata, DerivedState, ProducerLimits};
 use quorate_types::Offset;
-use std::fs::File;
+use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -151,6 +151,35 @@ fn pruning_leaves_the_files_of_others() {
     archiver.run_daily(1001..1040);
     assert!(archiver.oldest_day() > 1020);
     assert!(note.exists() && !base.exists());
+}
+
+#[test]
+fn run_after_a_killed_prune_leaves_the_files_of_others() {
+    let mut archiver = Archiver::new();
+    let directory = archiver.dir.path().join(".pruned/00000");
+    fs::create_dir_all(&directory).expect("a directory");
+    for name in ["0-0-5.base", "SHA256SUMS"] {
+        File::create(directory.join(name)).expect("a file");
+    }
+    archiver.run(1, None, 1);
+    let entries = fs::read_dir(archiver.dir.path()).expect("a directory");
+    let mut paths = entries.flatten().map(|entry| entry.path().join("00000"));
+    let rest = paths.find(|path| path.join("SHA256SUMS").exists());
+    assert!(!rest.expect("the file").join("0-0-5.base").exists());
+}
+
+#[test]
+fn short_period_spares_a_chain_that_has_newer_runs_than_the_last_chain() {
+    let mut archiver = Archiver::new();
+    let first = archiver.run(1000 * DAY_MS, None, 1);
+    archiver.damage(&first, 0);
+    // The last chain is the older one, like that of a replaced quorum which has arrived late.
+    let late = archiver.run(999 * DAY_MS, None, 1);
+    assert_eq!(late.chain, 2);
+    let (writer, last) = ArchiveWriter::open_existing(archiver.dir.path()).expect("an archive");
+    let (keep, now_ms) = (Duration::from_millis(1), 1001 * DAY_MS);
+    let expired = writer.expired_chains(&last.moved_to(now_ms), keep, now_ms);
+    assert_eq!(expired.expect("chains"), [""; 0]);
 }
 
 #[test]

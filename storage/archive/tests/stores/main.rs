@@ -184,3 +184,22 @@ fn only(text: &str, fate: Fate) -> impl FnMut(&str) -> Fate {
         }
     }
 }
+
+#[test]
+fn restore_downloads_a_small_file_once() -> TestResult {
+    let minio = quorate_testbed::Minio::start()?;
+    let place = Place(&minio, "small");
+    let base = place.add(Run::base(1))?;
+    let mut download_count = 0;
+    let count_downloads = |head: &str| {
+        download_count += usize::from(head.contains(".base"));
+        Fate::Forward
+    };
+    place.through(count_downloads, |place| {
+        Catalog::read_from(place.open_with(&[])?, None, false)?
+            .read_metadata(&base)
+            .map(drop)
+    })?;
+    assert_eq!(download_count, 1);
+    Ok(())
+}

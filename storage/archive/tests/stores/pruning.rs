@@ -70,6 +70,19 @@ fn interrupted_prune_leaves_a_restorable_chain_and_is_finished_later() -> TestRe
 }
 
 #[test]
+fn old_commit_in_a_copy_does_not_bring_a_pruned_piece_back() -> TestResult {
+    let minio = Minio::start()?;
+    let place = Place(&minio, "copy");
+    let mut runs = two_chains(place)?;
+    place.prune(60)?;
+    let commit = format!("{{\"id\":\"old\",\"name\":\"{}\"}}\npiece", runs[2].path());
+    place.request("PUT", ".commit", &commit);
+    runs.push(place.add(Run::piece(160))?);
+    place.assert_has(&runs[3..]);
+    Ok(())
+}
+
+#[test]
 fn full_bucket_says_so_and_can_be_pruned() -> TestResult {
     let minio = Minio::start()?;
     let place = Place(&minio, "full");
