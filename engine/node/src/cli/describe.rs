@@ -205,10 +205,14 @@ impl QuorumReport {
         let leader = self.voters.iter().find(|voter| leads(voter));
         let leader_ms = leader.map_or(now_ms, |leader| leader.last_fetch_timestamp);
         let silent_since_ms = leader_ms.saturating_sub(VOTER_DOWN_THRESHOLD_MS).max(0);
+        let mut unexplained = Vec::new();
         for voter in &self.voters {
             let role = if leads(voter) { "leader" } else { "voter" };
             let is_down = !leads(voter) && voter.last_fetch_timestamp < silent_since_ms;
             lines.push(voter.format_row(role, now_ms) + if is_down { "  down" } else { "" });
+            if is_down && self.problems.iter().all(|one| one.id != voter.id) {
+                unexplained.push(voter.id);
+            }
         }
         for observer in &self.observers {
             lines.push(observer.format_row("observer", now_ms));
@@ -220,6 +224,12 @@ impl QuorumReport {
         let line =
             |one: &ProblemJson| problems::describe(&one.kind, one.id, &one.address, &one.text);
         lines.extend(self.problems.iter().map(line));
+        lines.extend(unexplained.iter().map(|id| {
+            format!(
+                "node {id} does not fetch, but it may be running. Read its log before you replace \
+                 it, because it refuses a leader that lacks committed records"
+            )
+        }));
         lines.extend(self.latency.format_lines(self.leader_id));
         lines
     }
@@ -419,6 +429,11 @@ mod tests {
                 .format_table(now_ms);
             let down = lines[2..6].iter().map(|line| line.ends_with("  down"));
             assert_eq!(down.collect::<Vec<_>>(), [false, false, true, true]);
+            assert!(
+                lines
+                    .iter()
+                    .any(|line| line.starts_with("node 4 does not fetch"))
+            );
         }
     }
 
