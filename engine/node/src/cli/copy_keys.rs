@@ -175,7 +175,7 @@ async fn copy_keys(
         }
         print_note(&created.key, &note)?;
     }
-    if first_put.is_none() {
+    if first_put.is_none() && !copies.is_empty() {
         remove_outdated_keys(source, target, prefix, listed_end, &mut copies).await?;
     }
     remove_expiring_keys(source, &mut copies).await?;
