@@ -41,10 +41,11 @@ pub enum KeyError {
          gone. Read the log again from its start"
     )]
     Restored(Offset),
-    /// A stream of records is at this offset, and compaction may have removed its next records.
+    /// A stream of records is at this offset, and compaction may have removed its next records. Or
+    /// the stream has begun at an offset that a restore has undone.
     #[error(
-        "the log is compacted at offset {0}, so records from there on may be gone. Read the log \
-         again from its start, or accept the gap with --allow-skips or `allow_skips()`"
+        "the log has a gap at offset {0}, from a compaction or a restore, so records may be gone. \
+         Read the log again from its start, or accept the gap with --allow-skips or `allow_skips()`"
     )]
     Compacted(Offset),
 }

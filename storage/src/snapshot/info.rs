@@ -2,6 +2,8 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::log::derived::DerivedState;
+use crate::log::producers::ProducerLimits;
 use crate::log::scan::{BatchScanner, ScanError};
 use crate::log::voter_sets::LoggedSet;
 use crate::segment::{parse_snapshot_id, snapshot_name};
@@ -23,6 +25,9 @@ pub struct SnapshotInfo {
     /// The first offset that consumers can fetch. `None` for Kafka's snapshots, whose records are
     /// renumbered.
     pub readable_from: Option<Offset>,
+    /// The end of the backup's data records, if the snapshot comes from a restore or a recovery.
+    /// Otherwise this is the snapshot's end.
+    pub restored_data_end: Offset,
     /// The cluster ID, if the file records one.
     pub cluster_id: Option<String>,
     /// The voter set and cleanup policy at the snapshot's end.
@@ -142,12 +147,18 @@ impl SnapshotInfo {
         first_batch: Option<BatchHeader>,
     ) -> Self {
         let offset = Offset(id.offset.0 - 1);
+        // Retention and compaction record this offset in all their snapshots.
+        let is_restored = header.first_tombstone_offset.is_none() && header.state_image.is_none();
+        let restored_state = (header.encoded_derived_state.as_ref())
+            .filter(|_| is_restored)
+            .and_then(|state| DerivedState::decode(ProducerLimits::default(), id.offset, state));
         let voters = header.voters;
         Self {
             id,
             bytes,
             last_timestamp_ms: header.last_timestamp,
             readable_from: header.log_range.map(|place| place.first_readable_offset),
+            restored_data_end: restored_state.map_or(id.offset, |state| state.data_end),
             cluster_id: header.cluster_id,
             voters: voters.map(|voters| LoggedSet { offset, voters }),
             state: header.state_image,

@@ -135,13 +135,20 @@ async fn tail_continues_after_a_restore_only_if_it_may_skip() -> TestResult {
     let backup = dir.path().join("backup");
     client_of(&voter).await?.put("kept", "").await?;
     run_command(&voter, &["snapshot", "save", &backup.to_string_lossy()]).expect_success();
-    client_of(&voter).await?.put("lost", "").await?;
+    let lost = client_of(&voter).await?.put("lost", "").await?;
     let mut strict = Tail::start(&voter, &[])?;
     let mut skipping = Tail::start(&voter, &["--allow-skips"])?;
     assert!(strict.prints("lost") && skipping.prints("lost"));
     restore(&mut voter, &backup)?;
     client_of(&voter).await?.put("new", "").await?;
     assert!(skipping.prints("new"));
+
+    // A saved offset shows whether its reader has seen a record that the restore has undone.
+    let resume_at = |offset| run_command(&voter, &["tail", &format!("--from={offset}")]);
+    for offset in [lost.0 - 1, lost.0] {
+        assert!(resume_at(offset).expect_success().contains(": new = "));
+    }
+    assert_eq!(resume_at(lost.0 + 1).status.code(), Some(7));
     strict.assert_fails_before("new")
 }
 

@@ -185,14 +185,17 @@ impl Replica {
             .is_some_and(SnapshotInfo::may_have_duplicate_keys)
     }
 
-    /// Returns whether a compaction may have removed records at `from`, also under an earlier
-    /// policy. Otherwise a snapshot is a backup, or has lost only records before the log start.
-    pub(crate) fn may_have_compacted(&self, from: Offset) -> bool {
-        let is_compacted =
-            |snapshot: &SnapshotInfo| snapshot.has_records() && !snapshot.may_have_duplicate_keys();
+    /// Returns whether the snapshot may lack records of a reader at `from`. Either a compaction has
+    /// removed them, also under an earlier policy, or the reader has got further than the backup
+    /// from which the log was restored.
+    pub(crate) fn may_lack_records(&self, from: Offset) -> bool {
+        let lacks_records = |snapshot: &SnapshotInfo| {
+            let is_compacted = snapshot.has_records() && !snapshot.may_have_duplicate_keys();
+            is_compacted || from > snapshot.restored_data_end
+        };
         self.cleanup_policy().cleanup == Cleanup::Compact
             || from < self.cleaner.known_quorum_compacted_end()
-            || self.snapshot().is_some_and(is_compacted)
+            || self.snapshot().is_some_and(lacks_records)
     }
 
     /// Returns whether a read at `from` must wait for the next compaction. A new voter may still

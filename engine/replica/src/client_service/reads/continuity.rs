@@ -25,8 +25,8 @@ pub(super) fn report_committed_end(replica: &Replica, response: &mut FetchPartit
 #[inline]
 pub(super) fn report_if_reading_snapshot(replica: &Replica, reader: &mut ConsumerFetch) {
     let from = reader.next_read_offset;
-    let is_wanted = reader.key_filter.is_some()
-        || reader.wants_committed_end && replica.may_have_compacted(from);
+    let is_wanted =
+        reader.key_filter.is_some() || reader.wants_committed_end && replica.may_lack_records(from);
     if !is_wanted || reader.prefers_uncompacted && replica.serves_uncompacted(from) {
         return;
     }
