@@ -36,7 +36,7 @@ pub fn node_warns_of_cgroup_memory_limit_and_cpu_throttling() -> TestResult {
     start_with_mount(&mut nodes, groups.path(), "/sys/fs/cgroup");
     nodes.wait_for_log(
         1,
-        "is 1 MiB, but its buffers can take 578 MiB and its key index 1342 MiB",
+        "is 1 MiB, but its buffers can take 578 MiB and its key index 2319 MiB",
     );
     nodes.wait_for_log(1, "of its memory limit of 1 MiB");
     assert!(!nodes.log(1).contains("throttled"));
