@@ -34,14 +34,6 @@ impl Chain {
     pub(crate) fn readable_runs(&self) -> impl DoubleEndedIterator<Item = &Manifest> {
         self.runs.iter().chain(&self.later_runs)
     }
-
-    /// Returns the runs of each other log that has used this chain's number. That happens if a
-    /// quorum is restored from a copy of the archive, and the copy gets its missing files later.
-    pub fn branches_of_other_logs(&self) -> impl Iterator<Item = &[Manifest]> {
-        let own = self.readable_runs().next().map(|run| run.history_id);
-        let branches = self.branches.iter().map(Vec::as_slice);
-        branches.filter(move |runs| Some(runs[0].history_id) != own)
-    }
 }
 
 pub(crate) fn chain_number_of(path: &str) -> u32 {

@@ -2,8 +2,7 @@
 
 use crate::chains::{Chain, chain_number_of};
 use crate::error::ArchiveError;
-use crate::manifest::{FileLink, Manifest};
-use crate::names::chain_directory_of;
+use crate::manifest::Manifest;
 use crate::time::format_time;
 
 /// How much older than the requested time a run may be without a warning.
@@ -44,7 +43,6 @@ pub(crate) fn select<'a>(
         Moment::Time(time_ms) => time_ms,
         Moment::Newest => i64::MAX,
     };
-    let chains = without_late_chains(chains, time_ms.min(now_ms));
     let runs = Vec::from_iter(chains.iter().flat_map(|chain| chain.readable_runs()));
     let count = runs.iter().rposition(|run| run.ended_ms <= time_ms);
     let (earlier, later) = runs.split_at(count.map_or(0, |index| index + 1));
@@ -84,33 +82,6 @@ pub(crate) fn select<'a>(
     })
 }
 
-/// Leaves out the chains of a replaced quorum that have reached a copy late, if its successor had
-/// written by `time_ms`. They have higher numbers, but do not continue the successor's newer runs.
-fn without_late_chains<'a, 'b>(chains: &'b [&'a Chain], time_ms: i64) -> &'b [&'a Chain] {
-    for (index, chain) in chains.iter().enumerate() {
-        let (until_chain, later) = chains.split_at(index + 1);
-        if let Some(run) = chain.runs.iter().rfind(|run| run.ended_ms <= time_ms)
-            && later.iter().all(|other| is_replaced_by(other, run))
-        {
-            return until_chain;
-        }
-    }
-    chains
-}
-
-/// Returns whether `chain` is of another log than the run `newer`, had ended before that run, and
-/// does not continue its chain.
-fn is_replaced_by(chain: &Chain, newer: &Manifest) -> bool {
-    let path = newer.path();
-    let is_of_newer = |link: &FileLink| chain_directory_of(&link.path) == chain_directory_of(&path);
-    let is_replaced = |run: &Manifest| {
-        run.ended_ms < newer.ended_ms
-            && run.history_id != newer.history_id
-            && !run.previous.as_ref().is_some_and(is_of_newer)
-    };
-    chain.faults.is_empty() && chain.readable_runs().all(is_replaced)
-}
-
 /// Returns the refusal of a moment that needs the bad file of `fault`.
 fn bad_file_refusal(fault: &ArchiveError) -> ArchiveError {
     ArchiveError::Refused(format!("{fault}. {BAD_FILE_ADVICE}"))
@@ -125,13 +96,9 @@ impl Chain {
     }
 
     fn runs_before_offset(&self, offset: i64) -> Option<&[Manifest]> {
-        runs_before_offset(&self.runs, offset)
+        let last = self.runs.iter().position(|run| offset <= run.end_offset)?;
+        (self.runs[0].start_offset <= offset).then(|| &self.runs[..=last])
     }
-}
-
-fn runs_before_offset(runs: &[Manifest], offset: i64) -> Option<&[Manifest]> {
-    let last = runs.iter().position(|run| offset <= run.end_offset)?;
-    (runs[0].start_offset <= offset).then(|| &runs[..=last])
 }
 
 /// Refuses a time if a bad file between the runs `chosen` and `next` may have ended by that time
@@ -233,8 +200,9 @@ fn describe_conflict(earlier: &Manifest, later: &Manifest) -> String {
         )
     };
     format!(
-        "the archiver's clock went back, or its disk was rolled back. The run of {}, and a later \
-         run of {}. Choose the moment with --before-offset or --chain",
+        "the archiver's clock went back, its disk was rolled back, or a replaced quorum is still \
+         being archived. The run of {}, and a later run of {}. Choose the moment with \
+         --before-offset or --chain",
         describe(earlier),
         describe(later)
     )
@@ -242,15 +210,8 @@ fn describe_conflict(earlier: &Manifest, later: &Manifest) -> String {
 
 /// Prefers the oldest chain that has the offset, because a later base has later settings.
 fn select_offset<'a>(chains: &[&'a Chain], offset: i64) -> Result<Selection<'a>, ArchiveError> {
-    let mut sources =
+    let sources =
         Vec::from_iter((chains.iter()).filter_map(|chain| chain.runs_before_offset(offset)));
-    if sources.is_empty() {
-        // A branch of the same log would have offsets that its chain may still use again.
-        let mut branches = chains
-            .iter()
-            .flat_map(|chain| chain.branches_of_other_logs());
-        sources.extend(branches.find_map(|runs| runs_before_offset(runs, offset)));
-    }
     let Some(oldest) = sources.first().map(|runs| &runs[0]) else {
         return Err(missing_offset_error(chains, offset));
     };
@@ -362,44 +323,6 @@ mod tests {
             let moments = [Moment::Time(25), Moment::Time(35), Moment::Newest];
             assert_eq!(moments.map(at), expected, "piece {bad}");
         }
-    }
-
-    /// Returns a base of the log `history_id` that begins the chain after that of `previous`.
-    fn base_after(previous: &Manifest, history_id: u64, offset: i64, ended_ms: i64) -> Manifest {
-        Manifest {
-            chain: previous.chain + 1,
-            history_id,
-            timeline: history_id.try_into().unwrap(),
-            start_offset: offset - 2,
-            end_offset: offset,
-            ended_ms,
-            previous: Some(previous.link()),
-            ..Manifest::default()
-        }
-    }
-
-    #[test]
-    fn chains_of_the_replaced_quorum_that_arrive_late_do_not_hide_its_successor() {
-        let first = continued(&[], &[(5, 10)]).remove(0);
-        let late = base_after(&first, 0, 8, 20);
-        let later = base_after(&late, 0, 12, 30);
-        let restored = base_after(&first, 1, 1_000, 40);
-        let chains = chains_of(&[first, late, later, restored], &[]);
-        let at = |moment| selected(&chains, moment).unwrap();
-        let (newest_ms, warning) = at(Moment::Newest);
-        assert!(newest_ms == 40 && !warning.contains("clock"), "{warning}");
-        assert_eq!(at(Moment::Time(45)), (40, String::new()));
-        assert_eq!(at(Moment::BeforeOffset(7)), (20, String::new()));
-        assert_eq!(at(Moment::BeforeOffset(11)), (30, String::new()));
-    }
-
-    #[test]
-    fn restored_quorum_is_the_newest_although_the_clock_of_its_archiver_is_behind() {
-        let first = continued(&[], &[(5, 50)]).remove(0);
-        let restored = base_after(&first, 1, 1_000, 20);
-        let next = base_after(&restored, 1, 1_005, 30);
-        let chains = chains_of(&[first, restored, next], &[]);
-        assert_eq!(selected(&chains, Moment::Newest).unwrap().0, 30);
     }
 
     #[test]

@@ -102,21 +102,11 @@ impl ArchiveWriter {
                 expired_count = index;
             }
         }
-        // A copy can get the chains of a replaced quorum late, and they then sort last.
-        let newest_ms = match chains
-            .last()
-            .filter(|_| expired_count > 0 && keep < SHORT_PERIOD)
-        {
-            Some(newest) => self.last_run_ended_ms(newest)?,
-            None => None,
-        };
-        let is_newer =
-            |ms| newest_ms.is_some_and(|newest_ms| (newest_ms + 1..=now_ms).contains(&ms));
         chains.truncate(expired_count);
         // The clock may have been behind when the next base was made.
         for index in usize::from(is_partly_pruned)..chains.len() {
             let ended_ms = self.last_run_ended_ms(&chains[index])?;
-            if ended_ms.is_some_and(|ms| kept_times.contains(&ms) || is_newer(ms)) {
+            if ended_ms.is_some_and(|ms| kept_times.contains(&ms)) {
                 chains.truncate(index);
                 break;
             }

@@ -169,20 +169,6 @@ fn run_after_a_killed_prune_leaves_the_files_of_others() {
 }
 
 #[test]
-fn short_period_spares_a_chain_that_has_newer_runs_than_the_last_chain() {
-    let mut archiver = Archiver::new();
-    let first = archiver.run(1000 * DAY_MS, None, 1);
-    archiver.damage(&first, 0);
-    // The last chain is the older one, like that of a replaced quorum which has arrived late.
-    let late = archiver.run(999 * DAY_MS, None, 1);
-    assert_eq!(late.chain, 2);
-    let (writer, last) = ArchiveWriter::open_existing(archiver.dir.path()).expect("an archive");
-    let (keep, now_ms) = (Duration::from_millis(1), 1001 * DAY_MS);
-    let expired = writer.expired_chains(&last.moved_to(now_ms), keep, now_ms);
-    assert_eq!(expired.expect("chains"), [""; 0]);
-}
-
-#[test]
 fn very_short_period_waits_a_day_before_it_removes_a_long_history() {
     let mut archiver = Archiver::new();
     archiver.run_daily(1000..1005);

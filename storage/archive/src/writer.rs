@@ -12,6 +12,10 @@ use quorate_storage::BackupMetadata;
 use std::path::Path;
 use std::time::Duration;
 
+/// The step to the first chain of a restored quorum. If that quorum continues a copy that lags, the
+/// old quorum's remaining chains can arrive later. They must not sort after those of its successor.
+const CHAINS_PER_RESTORE: u32 = 1_000;
+
 /// The newest run of an archive whose manifest can be read.
 #[derive(Debug)]
 pub struct Head {
@@ -210,7 +214,9 @@ impl ArchiveWriter {
     ) -> Result<Manifest, ArchiveError> {
         let newest = chain_directories(&self.root)?.pop();
         run.archive_id = (newest.as_deref().and_then(archive_id_of)).unwrap_or(run.ended_ms);
-        run.chain = newest.as_deref().and_then(leading_number).unwrap_or(0) + 1;
+        let is_other_log = head.is_some_and(|head| !run.has_history_of(&head.manifest));
+        let step = if is_other_log { CHAINS_PER_RESTORE } else { 1 };
+        run.chain = newest.as_deref().and_then(leading_number).unwrap_or(0) + step;
         if run.timeline == 0 {
             run.timeline = run.chain;
         }

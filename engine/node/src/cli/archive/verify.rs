@@ -2,7 +2,7 @@
 
 use crate::cli::error::Failure;
 use crate::cli::output::Output;
-use quorate_archive::{Catalog, Chain, Manifest, format_time};
+use quorate_archive::{Catalog, Chain, format_time};
 use serde::Serialize;
 use std::path::Path;
 
@@ -33,23 +33,21 @@ struct ChainSummary<'a> {
 }
 
 impl<'a> ChainSummary<'a> {
-    fn all_of(chain: &'a Chain) -> impl Iterator<Item = Self> {
-        let logs = chain.branches_of_other_logs().chain([&chain.runs[..]]);
-        logs.filter_map(Self::of)
-    }
-
-    fn of(runs: &'a [Manifest]) -> Option<Self> {
-        let (base, last) = runs.first().zip(runs.last())?;
-        let sizes = runs.iter().map(|run| run.batch_bytes + run.metadata_bytes);
+    fn of(chain: &'a Chain) -> Option<Self> {
+        let (base, last) = chain.runs.first().zip(chain.runs.last())?;
+        let sizes = chain
+            .runs
+            .iter()
+            .map(|run| run.batch_bytes + run.metadata_bytes);
         Some(Self {
-            chain: base.chain,
+            chain: chain.number,
             cluster_id: &base.cluster_id,
             reason: base.reason.as_deref(),
             first_offset: base.start_offset,
             last_offset: last.end_offset,
             first_time: format_time(base.ended_ms),
             last_time: format_time(last.ended_ms),
-            runs: runs.len(),
+            runs: chain.runs.len(),
             bytes: sizes.sum(),
             timeline: base.timeline,
         })
@@ -91,11 +89,7 @@ pub(super) fn run(dir: &Path, archive_id: Option<i64>, as_json: bool) -> Result<
     let catalog = Catalog::read_by_id(dir, archive_id, true)?;
     let faults = catalog.bad_files();
     let summary = ArchiveSummary {
-        chains: catalog
-            .chains
-            .iter()
-            .flat_map(ChainSummary::all_of)
-            .collect(),
+        chains: catalog.chains.iter().filter_map(ChainSummary::of).collect(),
         faults: faults.map(ToString::to_string).collect(),
         earlier_directories: &catalog.earlier_directories,
     };

@@ -109,6 +109,37 @@ fn archive_id_does_not_pass_over_the_archive_of_the_restored_quorum() -> TestRes
 }
 
 #[test]
+fn late_chains_of_the_lost_quorum_do_not_replace_its_successor() -> TestResult {
+    let (original, first, off_site) = (super::single_voter()?, Archive::new(), Archive::new());
+    first.update_from(&original, &[]);
+    super::copy_tree(first.dir.as_ref(), off_site.dir.as_ref())?;
+    original.put("key", "not copied");
+    first.update_from(&original, &["--new-base"]);
+    let flags = flags_for_now(&off_site, &original);
+    let flags = flags.each_ref().map(String::as_str);
+    let mut restored = Started::new(1)?;
+    restored.start_with(1, &flags);
+    restored.put("key", "live");
+    let id = super::undo::cluster_id(&restored);
+    off_site.update_from(&restored, &[&format!("--accept-cluster={id}")]);
+
+    // The old site was only cut off, and its files now arrive.
+    first.update_from(&original, &["--new-base"]);
+    super::copy_tree(first.dir.as_ref(), off_site.dir.as_ref())?;
+    assert_eq!(off_site.restored(&[]).1["key"].1, "live");
+    off_site.update_from(&restored, &[]);
+    assert_eq!(off_site.chains().len(), 4);
+
+    wipe(&mut restored, &[1]);
+    let refusal = restored.expect_refused_start(1, &flags).stderr;
+    assert!(refusal.contains(&format!("by cluster {id}")), "{refusal}");
+    let prune = ["archive", "prune", &off_site.dir, "--keep=1ms", "--yes"];
+    crate::common::quorate(&prune, "", crate::common::WAIT_TIMEOUT).expect_success();
+    assert_eq!(off_site.restored(&[]).1["key"].1, "live");
+    Ok(())
+}
+
+#[test]
 fn copy_that_has_an_archive_of_its_own_refuses_its_first_moment() -> TestResult {
     let (original, archive, own) = (super::single_voter()?, Archive::new(), Archive::new());
     archive.update_from(&original, &[]);

@@ -74,7 +74,7 @@ async fn quorum_returns_from_a_bucket_with_its_keys_users_and_groups() -> TestRe
     update(&new, &[&format!("--accept-cluster={new_id}")]);
     let verified = archive_command(&minio, &["verify", &url]);
     assert!(
-        verified.contains(&cluster_id) && verified.contains("chain 2:"),
+        verified.contains(&cluster_id) && verified.contains("chain 1001:"),
         "{verified}"
     );
     Ok(())

@@ -75,7 +75,7 @@ fn users_of_an_old_or_foreign_backup_enter_an_earlier_moment_only_by_choice() ->
         assert!(refused.stderr.contains("--users-of-chain 1"), "{refused:?}");
         let users = |flag| users_of_first_chain(&archive, &[flag]);
         assert_eq!(users("--users-of-chain=1"), ["alice"]);
-        assert_eq!(users("--users-of-chain=2"), ["alice", "mallory"]);
+        assert_eq!(users("--users-of-chain=1001"), ["alice", "mallory"]);
         archive.restore(&[]).expect_success();
         let refused = archive.restore(&["--users-of-chain=1"]);
         assert!(refused.stderr.contains("is older"), "{refused:?}");
