@@ -214,7 +214,9 @@ async fn remove_outdated_keys(
         .iter()
         .map(|copy| (&copy.entry.key, &copy.entry.value));
     let (values, mut later_puts) = (BTreeMap::from_iter(values), BTreeMap::new());
+    let mut first_deletion = None;
     let visited = target.visit_changes(prefix, moment.end..end, |change| {
+        first_deletion = first_deletion.or(change.value.is_none().then_some(change.offset));
         if let Some((value, copied)) = change.value.zip(values.get(&change.key)) {
             later_puts.insert(change.key, (value != **copied).then_some(change.offset));
         }
@@ -222,6 +224,14 @@ async fn remove_outdated_keys(
     match visited.await {
         Ok(()) | Err(KeyError::ListAgain(_)) => {}
         Err(error) => return Err(error.into()),
+    }
+    if let Some(offset) = first_deletion.filter(|offset| *offset > moment.end) {
+        tracing::warn!(
+            "the source ends before offset {}, but the first deletion is at {offset}. Keys that \
+             were written in between may be missing or outdated. To get them, update the archive, \
+             and open it with --before-offset {offset}",
+            moment.end
+        );
     }
     for copy in std::mem::take(copies) {
         match later_puts.get(&copy.entry.key).copied().flatten() {

@@ -119,6 +119,7 @@ fn deleted_key_does_not_come_back_with_a_value_that_it_had_lost_before() -> Test
     let from = opened["bootstrap_server"].as_str().expect("an address");
     let copied = nodes.run_client(&["copy-keys", "jobs/", "--from", from]);
     assert!(copied.stderr.contains("jobs/changed got"), "{copied:?}");
+    assert!(copied.stderr.contains("--before-offset"), "{copied:?}");
     assert_eq!(copied.expect_success(), "jobs/repeated\njobs/untouched\n");
     Ok(())
 }
