@@ -212,7 +212,13 @@ fn raise_open_files_limit() -> u32 {
 fn read_cluster_config(flags: &Flags, data_dir: &Path) -> Result<ClusterConfig, String> {
     let wal_dir = flags.get::<PathBuf>("wal-dir")?;
     let found = conversion::prepare_data_dir(data_dir, wal_dir.as_deref())?;
-    let mut cluster = ClusterConfig::from_flags(flags, found.stored_flags)?;
+    let stored = match found.stored_flags {
+        Some(stored) if !found.is_first_start => Some(preparation::correct_initial_cluster(
+            flags, data_dir, stored,
+        )?),
+        other => other,
+    };
+    let mut cluster = ClusterConfig::from_flags(flags, stored)?;
     cluster.is_first_start = found.is_first_start;
     Ok(cluster)
 }

@@ -26,6 +26,12 @@ use quorate_storage::{SurvivingLog, finish_swap};
 use std::error::Error;
 use std::path::Path;
 
+/// Returns whether the log in `dir` can be read, and has never had a record.
+#[must_use]
+pub fn is_log_empty(dir: &Path) -> bool {
+    SurvivingLog::read(dir, DirectoryId::UNDEFINED).is_ok_and(|log| log.summary.log_end.0 == 0)
+}
+
 /// Returns the end of the log that a recovery of the copy in `dir` would keep, and its voters.
 ///
 /// # Errors

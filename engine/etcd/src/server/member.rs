@@ -17,6 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Semaphore, SetOnce, mpsc, oneshot, watch};
 
+/// How often a write checks for a leader while there is none.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// How long a call waits for the quorum before it fails.
 pub const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -313,6 +316,10 @@ impl Member {
         (command.required_state_version(), command.encode_to_vec())
     }
 
+    fn awaits_leader(&self) -> bool {
+        self.node.status().leader.is_none() && !self.health_state().is_stopping
+    }
+
     async fn propose_encoded(
         &self,
         only_in_epoch: Option<u32>,
@@ -326,6 +333,12 @@ impl Member {
         let _pending = PendingProposal::begin(&self.pending_proposals);
         loop {
             let timeout = QUORUM_TIMEOUT.saturating_sub(start.elapsed());
+            // The engine would keep the command even if its client leaves, and send it to the next
+            // leader. It could then overwrite a later write.
+            if only_in_epoch.is_none() && !timeout.is_zero() && self.awaits_leader() {
+                Box::pin(tokio::time::sleep(LEADER_POLL_INTERVAL)).await;
+                continue;
+            }
             let proposal = Proposal {
                 only_in_epoch,
                 timeout,

@@ -28,7 +28,7 @@ pub struct ClusterConfig {
 
 /// Parses `--initial-cluster` into a peer URL for each member name. If a name has several URLs, the
 /// first is used.
-fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Url>, String> {
+pub fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Url>, String> {
     let mut members = BTreeMap::<String, Url>::new();
     for entry in text.split_terminator(',') {
         let (name, url) = entry

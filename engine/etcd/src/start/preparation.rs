@@ -1,14 +1,15 @@
 //! Carries out the [`StartAction`] of a member, up to the point where its node can start.
 
-use super::cluster::ClusterConfig;
+use super::cluster::{ClusterConfig, parse_initial_cluster};
 use super::copies::{self, RecoveryAction};
 use super::decision::{StartAction, StartFacts};
-use super::directory::{self, KeptMember, RESTORE_BACKUP_FILE};
+use super::directory::{self, FirstFlags, KeptMember, RESTORE_BACKUP_FILE};
 use super::flags::Flags;
 use super::node::{self, EngineSetup};
 use super::{ExitOrRestart, conversion, joining, layout, notices, witness};
 use crate::server::listener::Port;
 use crate::server::waiting;
+use quorate_engine::internal::is_log_empty;
 use std::error::Error;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::path::Path;
@@ -16,6 +17,26 @@ use std::pin::Pin;
 
 /// The result of a step, which breaks if this attempt to start is over.
 type Step<T> = Result<ControlFlow<ExitOrRestart, T>, Box<dyn Error>>;
+
+/// Replaces the stored `--initial-cluster` with the given one, as long as the log is empty. A wrong
+/// list would otherwise keep the cluster from ever bootstrapping.
+pub fn correct_initial_cluster(
+    flags: &Flags,
+    dir: &Path,
+    mut stored: FirstFlags,
+) -> Result<FirstFlags, String> {
+    let (given, files) = (flags.get_str("initial-cluster"), layout::engine_dir(dir));
+    if stored.cluster_id.is_none()
+        && !stored.joins
+        && given != stored.cluster
+        && parse_initial_cluster(given).is_ok_and(|members| members.contains_key(&stored.name))
+        && is_log_empty(&files.join(layout::ENGINE_LOG_DIR))
+    {
+        given.clone_into(&mut stored.cluster);
+        directory::update_stored_flags(&files, |first| first.cluster.clone_from(&stored.cluster))?;
+    }
+    Ok(stored)
+}
 
 /// Collects the facts from which the [`StartAction`] follows.
 pub fn collect_facts(dir: &Path, cluster: &ClusterConfig, is_forced: bool) -> StartFacts {

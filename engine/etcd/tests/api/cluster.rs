@@ -156,6 +156,29 @@ fn isolated_leader_ends_watches_that_require_a_leader() {
 }
 
 #[test]
+fn write_whose_client_leaves_while_there_is_no_leader_is_dropped() {
+    let members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .relayed()
+        .started();
+    let away = members.roles()[1];
+    let mut watcher = needing_a_leader(&members, away);
+    watcher.run("watch {key: a}");
+    members.cut_off(away);
+    watcher.run("next => 14 no leader");
+    let put = format!(
+        r#"-s --noproxy * -m 1 -d{{"key":"YQ=="}} {}/v3/kv/put"#,
+        members.url(away)
+    );
+    output(&mut members.command("curl", &put)).unwrap_err();
+    members.heal();
+    // A member's writes commit in order, so the first one would now be visible.
+    let session = members.session(away);
+    members.wait_for("a write", || session.call("put {key: b}").ok());
+    assert!(session.call("get {key: a}").unwrap()["kvs"].is_null());
+}
+
+#[test]
 fn starting_member_delays_http2_settings_until_it_can_serve() {
     let mut members = Members::new(3, "").detection(FailureDetection::Default);
     members.start(0);

@@ -138,6 +138,19 @@ fn bootstrapping_members_report_which_members_they_wait_for() {
 }
 
 #[test]
+fn member_with_an_empty_log_accepts_a_corrected_initial_cluster() {
+    let mut members = Members::new(3, "").detection(FailureDetection::Default);
+    let omitted = format!("m1={},", members.url(101));
+    let words = members.words(2).replace(&omitted, "");
+    members.start(0);
+    members.start(1);
+    members.spawn(2, &mut members.command(&members.program, &words));
+    members.wait_for_log(2, "Correct the wrong list");
+    members.start(2);
+    members.session(2).run("puts a");
+}
+
+#[test]
 #[should_panic(expected = "node 0 exited while waiting")]
 fn harness_fails_at_once_when_a_member_exits() {
     Members::new(1, "--quota-backend-bytes=wrong").started();
