@@ -94,9 +94,8 @@ pub enum DevError {
     /// A voter's configuration or data is missing.
     #[error(
         "{} is incomplete: {} is missing. A voter must not start again without its data. To keep \
-         the records, run the other voters with `quorate server -c voter-N/server.properties`, \
-         and take a backup with `quorate snapshot save`. For a new quorum, delete the directories \
-         of all voters there",
+         the records, run each other voter with `quorate server -c` and the server.properties \
+         in its directory. For a new quorum, delete the directories of all voters there",
         dir.display(), missing.display()
     )]
     Incomplete {

@@ -57,9 +57,10 @@ fn resembles_known_header(name: &[u8]) -> bool {
         || letters.starts_with(b"quorateif") && has_word_if(name)
 }
 
+/// Returns whether `name` has `if` as a word, which may end at a capital letter.
 fn has_word_if(name: &[u8]) -> bool {
-    let mut words = name.split(|byte| !byte.is_ascii_alphabetic());
-    words.any(|word| word.eq_ignore_ascii_case(b"if"))
+    let mut parts = name.windows(3);
+    parts.any(|part| part[..2].eq_ignore_ascii_case(b"if") && !part[2].is_ascii_lowercase())
 }
 
 /// Copies the letters of `name` into `buffer` in lowercase, and returns them.
@@ -96,7 +97,7 @@ mod tests {
             kuorate.if.absent quorate.is.absent quorate-if-ofset \u{feff}quorate.if.absent \
             quorate.ttl Quorate-TTL-ms quorate_ttl_s X-Quorate-TTL-ms qourate.ttl.ms \
             quorate.tll.ms quorat.ttl quorateTtl quorate.ttl.seconds quorate.if_not_exists \
-            quorate-if-match quorate.expiry.ms quorate.expires";
+            quorate-if-match quorate.ifNotExists quorate.expiry.ms quorate.expires";
         for name in misspelt.split(' ').chain([" quorate.if.absent"]) {
             assert!(is_misspelt_header(name.as_bytes()), "{name}");
         }
