@@ -46,7 +46,10 @@ fn internal_dependencies_specify_the_workspace_version() {
     assert_eq!(without, None, "needs {version}");
     for (dir, name) in PACKAGES {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
-        let has_path = manifest.contains("{ path = \"");
+        // Cargo leaves a development dependency without a version out of the package.
+        let mut tables = manifest.split("\n[");
+        let has_path = tables
+            .any(|table| !table.starts_with("dev-dependencies") && table.contains("{ path = \""));
         assert!(!has_path, "{name}: use the dependency of the workspace");
     }
 }
