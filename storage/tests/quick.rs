@@ -2,4 +2,5 @@
 
 mod common;
 mod crash;
+mod journal_model;
 mod log;
