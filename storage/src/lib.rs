@@ -56,7 +56,7 @@ pub use log::key_index_file::{
     FingerprintReads, KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter,
     KeyIndexScope,
 };
-pub use log::log_writer::{Io, LogWriter, ZeroFillPolicy};
+pub use log::log_writer::{Io, JOURNAL_SETTLE_INTERVAL_MS, LogWriter, ZeroFillPolicy};
 pub use log::outline::DerivedStateCheckpoints;
 pub use log::producers::{
     BATCHES_KEPT, ProducerBatch, ProducerLimits, Producers, SequenceCheck, SequenceError,
@@ -73,7 +73,7 @@ pub use log::state_file::{
 };
 pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
-pub use log::write_group::{GroupIo, GroupLocation};
+pub use log::write_group::{BlockWrite, GROUP_IOS_MAX, GroupIo, GroupLocation, JOURNAL_DEPTH_MAX};
 pub use recovery::found::Torn;
 pub use recovery::next_start::RestartabilityCheck;
 pub use recovery::open::open_log;

@@ -1,11 +1,12 @@
 //! Names and layout of segment files, without I/O: `log/disk_io.rs` writes to them.
 //!
 //! A segment is named by the offset of its first record. While it is active it has its full length:
-//! batches, zeros, and four mark slots in the last four blocks. Sealed, it is cut to its batches
-//! and is what Kafka would have written.
+//! batches, zeros, and the journal in the last blocks. Sealed, it is cut to its batches and is what
+//! Kafka would have written.
 
 pub use quorate_format::BLOCK_BYTES;
-pub(crate) use quorate_format::{BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT};
+pub(crate) use quorate_format::BLOCK_BYTES_U64;
+use quorate_format::{JOURNAL_BLOCKS_MAX, JOURNAL_BLOCKS_MIN};
 use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -116,50 +117,91 @@ pub(crate) fn round_up_to_block(position: u64) -> u64 {
     position.div_ceil(BLOCK_BYTES_U64) * BLOCK_BYTES_U64
 }
 
+/// The default journal takes this fraction of the segment's capacity, so that it shrinks with the
+/// segments of a quota or a full disk.
+const JOURNAL_CAPACITY_DIVISOR: u64 = 32;
+/// The largest default journal in blocks, which is 1 MiB.
+const DEFAULT_JOURNAL_BLOCKS_MAX: u64 = 256;
+/// The journal blocks of the largest group that is written twice. They hold 32 KiB of batches.
+const SMALL_GROUP_BLOCKS_MAX: u64 = 9;
+/// The length of the longest journal entry, with its padding.
+pub(crate) const ENTRY_BLOCKS_MAX: u64 = 2 * SMALL_GROUP_BLOCKS_MAX - 1;
+
 /// Layout of an active segment's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentLayout {
-    file_bytes: u64,
+    data_bytes: u64,
+    /// The number of blocks after the data. In a segment of a release up to 0.8, they hold marks.
+    journal_blocks: u64,
 }
 
 impl SegmentLayout {
     /// Returns the layout with room for `data_bytes` of batches (rounded down to blocks, at least
-    /// one).
+    /// one), and with the default journal for that size.
     pub(crate) fn with_data_capacity(data_bytes: u64) -> Self {
+        let data_blocks = (data_bytes / BLOCK_BYTES_U64).max(1);
         Self {
-            file_bytes: round_down_to_block(data_bytes).max(BLOCK_BYTES_U64)
-                + RECOVERY_MARKS_PER_SEGMENT * BLOCK_BYTES_U64,
+            data_bytes: data_blocks * BLOCK_BYTES_U64,
+            journal_blocks: (data_blocks / JOURNAL_CAPACITY_DIVISOR)
+                .clamp(JOURNAL_BLOCKS_MIN, DEFAULT_JOURNAL_BLOCKS_MAX),
         }
     }
 
-    /// Returns the layout of a file of this length, if an active segment can be that long.
-    pub(crate) fn from_file_length(file_bytes: u64) -> Option<Self> {
-        let fits = file_bytes.is_multiple_of(BLOCK_BYTES_U64)
-            && file_bytes > RECOVERY_MARKS_PER_SEGMENT * BLOCK_BYTES_U64;
-        fits.then_some(Self { file_bytes })
+    /// Returns this layout with the journal size that the format allows closest to `blocks`.
+    pub(crate) fn with_journal_blocks(self, blocks: u64) -> Self {
+        Self {
+            journal_blocks: blocks.clamp(JOURNAL_BLOCKS_MIN, JOURNAL_BLOCKS_MAX),
+            ..self
+        }
+    }
+
+    /// Returns the layout of a file that ends with `journal_blocks`, if an active segment can have
+    /// its length.
+    pub(crate) fn of_file(file_bytes: u64, journal_blocks: u64) -> Option<Self> {
+        let data_bytes = file_bytes.checked_sub(journal_blocks * BLOCK_BYTES_U64)?;
+        (data_bytes > 0 && data_bytes.is_multiple_of(BLOCK_BYTES_U64)).then_some(Self {
+            data_bytes,
+            journal_blocks,
+        })
     }
 
     /// Returns the length of the file.
     pub(crate) fn file_bytes(self) -> u64 {
-        self.file_bytes
+        self.data_bytes + self.journal_blocks * BLOCK_BYTES_U64
     }
 
-    /// Returns the segment's capacity for batches in bytes. The recovery metadata starts at this
-    /// position.
+    /// Returns the segment's capacity for batches in bytes. The journal starts at this position.
     pub(crate) fn data_capacity_bytes(self) -> u64 {
-        self.capacity_excluding_blocks(RECOVERY_MARKS_PER_SEGMENT)
+        self.data_bytes
     }
 
-    /// Returns the segment's capacity for batches if its last `slots` blocks hold recovery
-    /// metadata.
-    pub(crate) fn capacity_excluding_blocks(self, slots: u64) -> u64 {
-        self.file_bytes - slots * BLOCK_BYTES_U64
+    pub(crate) fn journal_blocks(self) -> u64 {
+        self.journal_blocks
     }
 
-    /// Returns the file position of the recovery metadata for write number `sequence`. Writes use
-    /// the segment's last blocks in rotation.
-    pub(crate) fn recovery_mark_position(self, sequence: u64) -> u64 {
-        self.data_capacity_bytes() + sequence % RECOVERY_MARKS_PER_SEGMENT * BLOCK_BYTES_U64
+    /// Returns the file position of the journal entry with this sequence number.
+    pub(crate) fn journal_position(self, sequence: u64) -> u64 {
+        self.data_bytes + sequence % self.journal_blocks * BLOCK_BYTES_U64
+    }
+
+    /// Returns the number of journal blocks up to which a group is small. A quarter of the ring is
+    /// the most with which one padded entry fits between two padded entries without batches.
+    pub(crate) fn small_group_blocks_max(self) -> u64 {
+        (self.journal_blocks / 4).min(SMALL_GROUP_BLOCKS_MAX)
+    }
+
+    /// Returns the length of the entry `sequence`, whose content takes `needed` blocks.
+    ///
+    /// An entry is one write, so it cannot wrap around. It is therefore padded to the end of the
+    /// ring if the next entry might not fit in between.
+    pub(crate) fn entry_blocks(self, sequence: u64, needed: u64) -> u64 {
+        let left = self.journal_blocks - sequence % self.journal_blocks;
+        assert!(needed <= left, "an entry of {needed} blocks in {left}");
+        if left - needed < self.small_group_blocks_max() {
+            left
+        } else {
+            needed
+        }
     }
 }
 
@@ -195,16 +237,26 @@ mod tests {
     }
 
     #[test]
-    fn recovery_marks_rotate_through_the_last_four_blocks() {
+    fn journal_follows_the_data_and_shrinks_with_the_segment() {
         let layout = SegmentLayout::with_data_capacity(10_000);
         assert_eq!(
             (layout.data_capacity_bytes(), layout.file_bytes()),
             (8192, 24576)
         );
-        assert_eq!(layout.recovery_mark_position(4), 8192);
-        assert_eq!(layout.recovery_mark_position(7), 20480);
-        assert_eq!(SegmentLayout::from_file_length(24576), Some(layout));
-        assert_eq!(SegmentLayout::from_file_length(16384), None);
-        assert_eq!(SegmentLayout::from_file_length(24000), None);
+        assert_eq!(layout.journal_position(4), 8192);
+        assert_eq!(layout.journal_position(7), 20480);
+        assert_eq!(SegmentLayout::of_file(24576, 4), Some(layout));
+        assert_eq!(SegmentLayout::of_file(16384, 4), None);
+        assert_eq!(SegmentLayout::of_file(24000, 4), None);
+        let blocks = |bytes| SegmentLayout::with_data_capacity(bytes).journal_blocks();
+        assert_eq!([64 << 10, 1 << 20, 64 << 20].map(blocks), [4, 8, 256]);
+    }
+
+    #[test]
+    fn entry_near_the_end_of_the_ring_is_padded_to_it() {
+        let layout = SegmentLayout::with_data_capacity(64 << 20);
+        assert_eq!(layout.entry_blocks(246, 1), 1);
+        assert_eq!(layout.entry_blocks(247, 1), 9);
+        assert_eq!(layout.entry_blocks(256 + 239, 9), ENTRY_BLOCKS_MAX);
     }
 }

@@ -8,7 +8,7 @@ use crate::scenario::Scenario;
 pub use quorate_raft::Mutant;
 
 /// The planted bugs that the checkers of an ordinary run must detect.
-pub const MUTANTS: [Mutant; 66] = [
+pub const MUTANTS: [Mutant; 68] = [
     Mutant::VoteNotPersisted,
     Mutant::VoteBeforeFlush,
     Mutant::CommitsOldEpoch,
@@ -24,6 +24,8 @@ pub const MUTANTS: [Mutant; 66] = [
     Mutant::DuplicateBeforeCommit,
     Mutant::NoCheckQuorum,
     Mutant::FlushSkipped,
+    Mutant::AcknowledgedOutOfOrder,
+    Mutant::JournalReusedEarly,
     Mutant::AcknowledgedTooEarly,
     Mutant::SequencesIgnored,
     Mutant::UncommittedShown,

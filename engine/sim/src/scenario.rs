@@ -228,6 +228,22 @@ impl Scenario {
         }
     }
 
+    /// Returns how many small write groups may be in flight together.
+    pub(crate) fn journal_depth(&self) -> usize {
+        if self.has_planted_bug(Mutant::AcknowledgedOutOfOrder) {
+            return 4;
+        }
+        [1, 2, 4][(self.seed / 7 % 3) as usize]
+    }
+
+    /// Returns the size of the journal. `None` is the default, which is the smallest for most runs.
+    pub(crate) fn journal_bytes(&self) -> Option<u64> {
+        if self.has_planted_bug(Mutant::JournalReusedEarly) {
+            return None;
+        }
+        [None, Some(8 * 4096), Some(13 * 4096)][(self.seed / 11 % 3) as usize]
+    }
+
     /// Returns the id of the preferred leader, if one is configured. The node need not be a voter.
     pub(crate) fn preferred_leader(&self) -> Option<NodeId> {
         let preferred = self.hand_over.priorities.iter().find(|(_, rank)| *rank > 0);

@@ -91,6 +91,7 @@ pub(crate) enum Event {
     Group {
         node: usize,
         incarnation: u64,
+        id: u64,
         step: WriteGroupStep,
     },
     /// A node's background thread executes its task, or reports the result if `is_done` is set.
@@ -442,8 +443,9 @@ impl World {
             Event::Group {
                 node,
                 incarnation,
+                id,
                 step,
-            } => return self.on_write_group_step(node, incarnation, step),
+            } => return self.on_write_group_step(node, incarnation, id, step),
             Event::Background {
                 node,
                 incarnation,

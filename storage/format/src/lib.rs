@@ -22,8 +22,10 @@ mod crc;
 mod epoch_checkpoint;
 mod group_members;
 mod group_offset;
+mod group_sums;
 mod header_names;
 mod headers;
+mod journal;
 mod kraft;
 mod log_identity;
 mod machine;
@@ -70,8 +72,17 @@ pub use group_members::group_members_batch;
 pub use group_members::{decode_group_members, decode_group_members_batch, encode_group_members};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
 pub use group_offset::{decode_group_offset, encode_group_offset};
+pub use group_sums::{
+    BLOCK_BYTES, BLOCK_BYTES_U64, ChunkIntegrity, GroupSums, RunningChecksums, SECTOR_BYTES,
+    WRITE_GROUP_BLOCKS_MAX,
+};
 pub use header_names::{is_condition_header, is_misspelt_header};
 pub use headers::Headers;
+pub use journal::{
+    EntryBody, JOURNAL_BLOCKS_MAX, JOURNAL_BLOCKS_MIN, JournalEntry, JournalImage, Stamp,
+    WholeEntry, journal_blocks_for_batches, journal_blocks_in_stamps, journal_content_bytes,
+    stamp_empty_blocks,
+};
 pub use kraft::for_kraft;
 pub use log_identity::LogFormat;
 pub use log_identity::{
@@ -82,12 +93,9 @@ pub use machine::{
     STATE_MACHINE_NAME_SETTING, StateImageMetadata, StateMachineBatch, StateMachineRecord,
     describe_state_machine_batch, is_state_hash_check_batch, state_hash_check_batch,
 };
-pub use mark::{BLOCK_BYTES, BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT};
 pub use mark::{
-    ChunkIntegrity, RunningChecksums, WRITE_GROUP_BLOCKS_MAX, is_recovery_mark,
-    log_identity_in_mark,
+    MARK_BYTES, Mark, RECOVERY_MARKS_PER_SEGMENT, is_recovery_mark, log_identity_in_mark,
 };
-pub use mark::{GroupSums, MARK_BYTES, Mark};
 pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};

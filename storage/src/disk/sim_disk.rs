@@ -33,6 +33,7 @@ use state::{
     DirChange, FileChangeKind, Inode, SimDiskState, disk_crashed_error, failed_flush_error,
     not_found_error, split_dir_and_file_name, unreadable_block_error,
 };
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
@@ -459,12 +460,20 @@ impl SimFile {
         Ok(())
     }
 
-    fn flush(&self) -> io::Result<()> {
+    /// Flushes only the writes within `range`, as `RWF_DSYNC` may.
+    ///
+    /// # Errors
+    /// As [`DiskFile::sync_data`].
+    pub fn sync_range(&self, range: Range<usize>) -> io::Result<()> {
+        self.flush_with(|inode| inode.flush_range(range))
+    }
+
+    fn flush_with(&self, flush: impl FnOnce(&mut Inode)) -> io::Result<()> {
         let mut state = self.state()?;
         let fault = state.begin_flush()?;
         let inode = state.inodes.entry(self.inode).or_default();
         match fault {
-            None => inode.flush(),
+            None => flush(inode),
             Some(FlushFault::Lost) => {}
             Some(FlushFault::InDoubt) => inode.mark_flush_failed(),
             Some(FlushFault::Gone) => inode.discard_pending_writes(),
@@ -568,11 +577,11 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.flush()
+        self.flush_with(Inode::flush)
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.flush()
+        self.flush_with(Inode::flush)
     }
 }
 

@@ -1,24 +1,22 @@
-//! Executes the log writer's write groups on a ring.
+//! Executes the log writer's writes to the active segment on a ring.
 //!
-//! Each group needs two writes, its data and its mark, and a flush that covers both.
-//! [`FlushMethod`] selects the operations. Large groups are pipelined:
+//! Each request has one or two writes, which a flush or `RWF_DSYNC` makes durable. [`FlushMethod`]
+//! selects the operations. Requests run independently and finish in any order, because the writer
+//! never starts two that share a block, and reports their groups in order.
+//!
+//! A flush counts only for the request that submitted it, after its writes completed. After a short
+//! or interrupted write, the whole request is rewritten from memory. A failed flush is fatal.
+//!
+//! Large groups are pipelined, and their flushes take turns:
 //!
 //! ```text
 //! group n      | write | fdatasync |
 //! group n + 1          | write |   | fdatasync |
 //! ```
-//!
-//! Only one group is written at a time, because consecutive groups can share a block. A flush
-//! counts only for writes that completed before it started, and groups complete in order. After a
-//! short or interrupted write, the whole group is rewritten from memory. A failed flush is fatal.
-//!
-//! Only a full group is written during the previous group's flush. A smaller group waits and
-//! collects more appends, because overlapping all groups makes commits slower (see "Overlapping
-//! groups" in `bench/DESIGN.md`).
 
 use crate::disk::file_disk::FileDisk;
 use crate::log::events::GroupTimes;
-use crate::log::write_group::GroupIo;
+use crate::log::write_group::{BlockWrite, GROUP_IOS_MAX, GroupIo};
 use quorate_raft::Instant;
 use quorate_ring::{AlignedBuf, CompletionKind, Ring};
 use std::os::fd::OwnedFd;
@@ -37,17 +35,14 @@ const OVERLAPPED_FLUSH_BYTES_MIN: usize = 512 * 1024;
 /// CPU load: flushes and synchronous writes can differ thirtyfold in either direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FlushMethod {
-    /// Writes the batches and their recovery metadata concurrently, then calls fdatasync. Takes two
-    /// submissions.
+    /// Writes, then calls fdatasync. Takes two submissions.
     #[default]
     Parallel,
     /// An alias for [`Self::Parallel`].
     Linked,
-    /// Writes the batches and their recovery metadata concurrently with `RWF_DSYNC`. Takes one
-    /// submission and two flushes.
+    /// Writes with `RWF_DSYNC`. Takes one submission, and a flush for each write.
     Dsync,
-    /// Writes the batches and their recovery metadata and calls fdatasync on a worker thread, which
-    /// then wakes the event loop.
+    /// Writes and calls fdatasync on a worker thread, which then wakes the event loop.
     Thread,
 }
 
@@ -93,40 +88,49 @@ impl fmt::Display for FlushMethod {
     }
 }
 
-/// The `user_data` tags by which the event loop routes a write group's completions.
+/// The `user_data` tags by which the event loop routes the executor's completions.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskOps {
-    /// The `user_data` tag of the write that carries the batches.
-    pub data: u64,
-    /// The `user_data` tag of the write that carries the recovery metadata.
-    pub mark: u64,
-    /// The tag of the flush.
-    pub flush: u64,
+    /// The first of [`Self::COUNT`] consecutive tags, which are all the executor's.
+    pub first: u64,
 }
 
-/// The I/O driver for write groups (batches that share one fsync). It can write one group while
-/// flushing the previous one.
+/// The operations of one request. The writes also index its buffers.
+const DATA_WRITE: usize = 0;
+const ENTRY_WRITE: usize = 1;
+const FLUSH: usize = 2;
+const OPS_PER_REQUEST: usize = 3;
+
+impl DiskOps {
+    /// The number of tags, which is also the most operations that can be in flight.
+    pub const COUNT: u64 = (GROUP_IOS_MAX * OPS_PER_REQUEST) as u64;
+}
+
+/// The I/O driver for the log writer's requests to the active segment.
 pub struct GroupExecutor {
     completion_tags: DiskOps,
     flush_method: FlushMethod,
-    /// The group of batches being written. A group whose flush was submitted together with its
-    /// writes stays in this field until the flush completes.
-    writing_group: Option<InFlightWriteGroup>,
-    /// The fully written group whose flush is in flight.
-    flushing_group: Option<InFlightWriteGroup>,
+    /// The requests in flight. The index determines their tags.
+    requests: [Option<InFlightRequest>; GROUP_IOS_MAX],
     /// Whether a write or flush has failed, which stops all further I/O.
     has_failed: bool,
-    /// Empty placeholders for a group's buffers while the kernel owns them.
-    placeholder_buffers: Vec<AlignedBuf>,
     should_register_files: bool,
 }
 
-struct InFlightWriteGroup {
+struct InFlightRequest {
+    /// The request, which lacks each write while the kernel owns its buffer.
     write_request: GroupIo<FileDisk>,
+    /// The file positions of the writes.
+    positions: [u64; 2],
+    first_tag: u64,
+    is_large_group: bool,
+    writes_in_place: bool,
     file: Arc<OwnedFd>,
     flush_method: FlushMethod,
     /// The number of operations still in flight.
     pending_op_count: u8,
+    /// The number of writes among those operations.
+    pending_write_count: u8,
     /// Whether the flush has been submitted.
     is_flush_submitted: bool,
     needs_write_retry: bool,
@@ -151,10 +155,8 @@ impl GroupExecutor {
         Self {
             completion_tags,
             flush_method,
-            writing_group: None,
-            flushing_group: None,
+            requests: Default::default(),
             has_failed: false,
-            placeholder_buffers: vec![AlignedBuf::zeroed(0), AlignedBuf::zeroed(0)],
             should_register_files: true,
         }
     }
@@ -165,30 +167,40 @@ impl GroupExecutor {
         self.flush_method = method;
     }
 
-    /// Submits the writes for a group of batches, and records `now` as their start time.
+    /// Submits the writes of a request, and records `now` as their start time.
     ///
     /// # Panics
-    /// Panics if another group is still being written. Consecutive groups can share a disk block,
-    /// so their writes must not overlap.
+    /// Panics if another write in place has not completed. Consecutive ones can share a disk block,
+    /// so they must not overlap.
     pub fn start(&mut self, ring: &mut Ring, now: Instant, io: GroupIo<FileDisk>) {
         assert!(
-            self.writing_group.is_none(),
-            "one group is written at a time"
+            io.data.is_none() || !self.in_flight().any(InFlightRequest::is_writing_in_place),
+            "one write in place at a time"
         );
         let file = Arc::clone(io.file.fd());
         self.register_segment_file(ring, &file);
-        // Groups must complete in order, so a group that overlaps a flush is also flushed
-        // separately.
-        let overlaps = io.data.len() >= OVERLAPPED_FLUSH_BYTES_MIN || self.flushing_group.is_some();
-        let group = self.writing_group.insert(InFlightWriteGroup {
-            flush_method: if overlaps {
+        let is_large_group = io.data.is_some() && io.entry.is_some();
+        let data_bytes = io.data.as_ref().map_or(0, |data| data.blocks.len());
+        let is_pipelined = is_large_group
+            && (data_bytes >= OVERLAPPED_FLUSH_BYTES_MIN
+                || self.in_flight().any(|request| request.is_large_group));
+        let slot = self.requests.iter().position(Option::is_none);
+        let slot = slot.expect("the writer limits its requests");
+        let request = self.requests[slot].insert(InFlightRequest {
+            flush_method: if is_pipelined {
                 FlushMethod::Parallel
             } else {
                 self.flush_method
             },
+            positions: [&io.data, &io.entry]
+                .map(|write| write.as_ref().map_or(0, |it| it.position)),
+            first_tag: self.completion_tags.first + (slot * OPS_PER_REQUEST) as u64,
+            is_large_group,
+            writes_in_place: io.data.is_some(),
             write_request: io,
             file,
             pending_op_count: 0,
+            pending_write_count: 0,
             is_flush_submitted: false,
             needs_write_retry: false,
             write_retry_count: 0,
@@ -201,7 +213,11 @@ impl GroupExecutor {
                 flushed: now,
             },
         });
-        group.submit(ring, self.completion_tags, &mut self.placeholder_buffers);
+        request.submit(ring);
+    }
+
+    fn in_flight(&self) -> impl Iterator<Item = &InFlightRequest> {
+        self.requests.iter().flatten()
     }
 
     /// Registers the segment file with the ring. This is free if it is already registered.
@@ -214,13 +230,18 @@ impl GroupExecutor {
         }
     }
 
-    /// Returns whether every started group is fully written and has its flush submitted.
+    /// Returns whether the writes of all groups in flight have completed.
     #[must_use]
     pub fn is_written(&self) -> bool {
-        self.writing_group.is_none() && !self.has_failed
+        let is_group = |request: &&InFlightRequest| request.write_request.batch_bytes() > 0;
+        !self.has_failed
+            && !self
+                .in_flight()
+                .filter(is_group)
+                .any(InFlightRequest::is_writing)
     }
 
-    /// Handles a ring completion. Returns the group, its result and its timings once it has
+    /// Handles a ring completion. Returns the request, its result and its timings once it has
     /// finished.
     pub fn on_completion(
         &mut self,
@@ -229,118 +250,114 @@ impl GroupExecutor {
         user: u64,
         kind: CompletionKind,
     ) -> Option<(GroupIo<FileDisk>, io::Result<()>, GroupTimes)> {
-        let is_flushed = matches!(kind, CompletionKind::Flushed(_));
-        let place = match self.flushing_group {
-            Some(_) if is_flushed => &mut self.flushing_group,
-            _ => &mut self.writing_group,
-        };
-        let group = place.as_mut().expect("a completion belongs to a group");
+        let index = (user - self.completion_tags.first) as usize;
+        let place = &mut self.requests[index / OPS_PER_REQUEST];
+        let request = place.as_mut().expect("a completion belongs to a request");
         match kind {
             CompletionKind::Wrote { buf, result } => {
-                group.on_write(
-                    user == self.completion_tags.data,
-                    buf,
-                    result,
-                    &mut self.placeholder_buffers,
-                );
-                group.io_timestamps.written = now;
+                request.on_write(index % OPS_PER_REQUEST, buf, result);
+                request.io_timestamps.written = now;
             }
-            CompletionKind::Flushed(result) => group.on_flush(result),
+            CompletionKind::Flushed(result) => request.on_flush(result),
             other => panic!("not a disk completion: {other:?}"),
         }
-        group.pending_op_count -= 1;
-        if group.pending_op_count > 0 || self.has_failed {
+        request.pending_op_count -= 1;
+        if request.pending_op_count > 0 || self.has_failed {
             return None;
         }
-        match group.next_action(ring.counters().severed) {
+        match request.next_action(ring.counters().severed) {
             WriteGroupAction::Write => {
-                group.submit(ring, self.completion_tags, &mut self.placeholder_buffers);
+                request.submit(ring);
                 return None;
             }
             WriteGroupAction::Flush => {
-                self.flush_written_group(ring);
+                self.flush_written_requests(ring);
                 return None;
             }
             WriteGroupAction::Over => {}
         }
-        let mut group = place.take()?;
-        self.has_failed = group.error.is_some();
+        let mut request = place.take()?;
+        self.has_failed = request.error.is_some();
         if !self.has_failed {
-            self.flush_written_group(ring);
+            self.flush_written_requests(ring);
         }
-        group.io_timestamps.end(now);
-        let result = group.error.map_or(Ok(()), Err);
-        Some((group.write_request, result, group.io_timestamps))
+        request.io_timestamps.end(now);
+        let result = request.error.map_or(Ok(()), Err);
+        Some((request.write_request, result, request.io_timestamps))
     }
 
-    /// Submits the flush for a fully written group, unless another flush is in flight. The earlier
-    /// flush does not cover writes made after its submission.
-    fn flush_written_group(&mut self, ring: &mut Ring) {
-        if self.flushing_group.is_none()
-            && let Some(group) = &mut self.writing_group
-            && group.pending_op_count == 0
-        {
-            group.flush(ring, self.completion_tags);
-            std::mem::swap(&mut self.writing_group, &mut self.flushing_group);
+    /// Submits a flush for each fully written request. A large group waits while another large one
+    /// is being flushed, although that flush does not cover it.
+    fn flush_written_requests(&mut self, ring: &mut Ring) {
+        let is_flushing_large_group = self.in_flight().any(|request| {
+            request.is_large_group && request.is_flush_submitted && request.pending_op_count > 0
+        });
+        for request in self.requests.iter_mut().flatten() {
+            if request.pending_op_count == 0 && !(request.is_large_group && is_flushing_large_group)
+            {
+                request.flush(ring);
+            }
         }
     }
 }
 
 /// The next action for a write group once its pending operations have completed.
 enum WriteGroupAction {
-    /// Write the batches and their recovery metadata again.
+    /// Repeat the writes.
     Write,
     /// Flush the completed writes.
     Flush,
     Over,
 }
 
-impl InFlightWriteGroup {
-    fn submit(&mut self, ring: &mut Ring, ops: DiskOps, placeholders: &mut Vec<AlignedBuf>) {
+impl InFlightRequest {
+    /// Returns whether a write has not completed, or may have to be repeated.
+    fn is_writing(&self) -> bool {
+        self.pending_write_count > 0 || self.needs_write_retry || self.error.is_some()
+    }
+
+    fn is_writing_in_place(&self) -> bool {
+        self.writes_in_place && self.is_writing()
+    }
+
+    fn submit(&mut self, ring: &mut Ring) {
         let method = self.flush_method;
-        self.pending_op_count = 2;
         self.needs_write_retry = false;
         self.has_cancelled_op = false;
-        let mut lend = |buf: &mut AlignedBuf| {
-            let placeholder = placeholders.pop().expect("one for each buffer");
-            std::mem::replace(buf, placeholder)
-        };
         let writes = [
-            (
-                self.write_request.data_position,
-                lend(&mut self.write_request.data),
-                ops.data,
-            ),
-            (
-                self.write_request.mark_position,
-                lend(&mut self.write_request.mark),
-                ops.mark,
-            ),
+            (DATA_WRITE, self.write_request.data.take()),
+            (ENTRY_WRITE, self.write_request.entry.take()),
         ];
-        for (position, buf, user) in writes {
+        for (op, write) in writes {
+            let Some(BlockWrite { position, blocks }) = write else {
+                continue;
+            };
+            self.pending_op_count += 1;
+            self.pending_write_count += 1;
+            let user = self.first_tag + op as u64;
             if method == FlushMethod::Dsync {
-                ring.write_dsync(&self.file, position, buf, user, false);
+                ring.write_dsync(&self.file, position, blocks, user, false);
             } else {
                 ring.write(
                     &self.file,
                     position,
-                    buf,
+                    blocks,
                     user,
                     method.links_flush_to_writes(),
                 );
             }
         }
         if method.links_flush_to_writes() {
-            self.flush(ring, ops);
+            self.flush(ring);
             self.partial_submissions_at_flush = Some(ring.counters().severed);
         }
     }
 
-    fn flush(&mut self, ring: &mut Ring, ops: DiskOps) {
+    fn flush(&mut self, ring: &mut Ring) {
         self.pending_op_count += 1;
         self.is_flush_submitted = true;
         self.partial_submissions_at_flush = None;
-        ring.fdatasync(&self.file, ops.flush);
+        ring.fdatasync(&self.file, self.first_tag + FLUSH as u64);
     }
 
     /// Chooses the next action after all submitted operations have completed.
@@ -367,20 +384,15 @@ impl InFlightWriteGroup {
         WriteGroupAction::Flush
     }
 
-    fn on_write(
-        &mut self,
-        is_data: bool,
-        buf: AlignedBuf,
-        result: io::Result<usize>,
-        placeholders: &mut Vec<AlignedBuf>,
-    ) {
-        let expected = buf.len();
-        let place = if is_data {
-            &mut self.write_request.data
-        } else {
-            &mut self.write_request.mark
+    fn on_write(&mut self, op: usize, blocks: AlignedBuf, result: io::Result<usize>) {
+        self.pending_write_count -= 1;
+        let expected = blocks.len();
+        let place = match op {
+            DATA_WRITE => &mut self.write_request.data,
+            _ => &mut self.write_request.entry,
         };
-        placeholders.push(std::mem::replace(place, buf));
+        let position = self.positions[op];
+        *place = Some(BlockWrite { position, blocks });
         match result {
             Ok(written) if written == expected => {}
             Ok(_) => self.schedule_write_retry(io::Error::from(io::ErrorKind::WriteZero)),

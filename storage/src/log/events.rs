@@ -41,6 +41,8 @@ pub enum LogEvent {
 }
 
 /// A notification that a write group (the batches that share one fsync) has become durable.
+///
+/// Groups that had to wait for an earlier one are reported with it, as if they were one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flushed {
     /// The log generation (truncation count) when the write group was formed.
@@ -64,6 +66,8 @@ pub struct WriterStats {
     pub bytes: u64,
     /// The number of flushes of the active segment, one per group commit.
     pub flushes: u64,
+    /// The number of writes that only put small groups in their place.
+    pub placements: u64,
     /// Segments that were sealed because they were full.
     pub rolls: u64,
     /// The number of completed truncations.

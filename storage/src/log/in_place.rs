@@ -4,30 +4,36 @@
 //! gives the unused blocks back to the file system, where another program may take them. On a full
 //! disk the log keeps its segment instead, so that it can still store the records of new leaders.
 //!
-//! Only zeros may follow the log end. Two steps restore that invariant, each with its own flush:
+//! Only zeros may follow the log end, and no discarded journal entry may return. Two steps ensure
+//! that, each with its own flush:
 //!
-//! 1. Write the mark of an empty write group at the new end. Recovery then treats all later bytes
-//!    as never acknowledged: it keeps intact batches, and discards the rest.
-//! 2. Zero all bytes after the new end.
+//! 1. Restart the journal with an entry that names the new end. It has a new run id and the highest
+//!    sequence number, so recovery ignores all other entries. It treats all later bytes as never
+//!    acknowledged: it keeps intact batches, and discards the rest.
+//! 2. Zero all bytes after the new end, and stamp the other blocks of the journal as unused.
 //!
-//! A crash at any point leaves a prefix of the old log that reaches at least the new end. The marks
-//! have their usual format, so older releases recover such a segment too.
+//! A crash at any point leaves a prefix of the old log that reaches at least the new end.
+//!
+//! The four mark blocks of a release up to 0.8 become a journal in the same way. The two oldest are
+//! stamped as unused beforehand, so that the new entry is not followed by what looks like damage.
 
 use crate::disk::{Disk, DiskFile, OpenMode, write_blocks};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::index_file::IndexBuilder;
 use crate::log::known_end::LogEndCheckpoint;
-use crate::log::marks::{RecoveryMarks, read_recovery_marks};
+use crate::log::marks::{MarkFormat, SegmentMarks, read_recovery_marks};
 use crate::log::scan::{BatchScanner, ScanError, read_blocks};
-use crate::log::spare::{SpareSegment, ZERO_FILL_STEP_BYTES_MAX};
+use crate::log::spare::{SpareSegment, ZERO_FILL_STEP_BYTES_MAX, draw_run_id};
 use crate::segment::{
-    BLOCK_BYTES, BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT, SegmentFile, SegmentLayout,
-    round_down_to_block, segment_path,
+    BLOCK_BYTES, BLOCK_BYTES_U64, SegmentFile, SegmentLayout, round_down_to_block, segment_path,
 };
-use quorate_format::{GroupSums, LogIdentity, Mark};
+use quorate_format::{
+    EntryBody, GroupSums, JOURNAL_BLOCKS_MIN, JournalEntry, LogIdentity, Mark, stamp_empty_blocks,
+};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -50,8 +56,8 @@ pub(crate) struct OpenSegment<F> {
     pub write_position: u64,
     /// The content of the partly filled last block.
     pub partial_last_block: Vec<u8>,
-    /// The sequence number of the next write group.
-    pub next_write_sequence: u64,
+    /// The sequence number of the journal's only entry, which has no batches.
+    pub first_sequence: u64,
     pub indexes: IndexBuilder,
 }
 
@@ -65,7 +71,7 @@ impl<F> OpenSegment<F> {
             base_offset,
             write_position: 0,
             partial_last_block: Vec::with_capacity(BLOCK_BYTES),
-            next_write_sequence: 1,
+            first_sequence: 0,
             indexes: IndexBuilder::with_capacity(
                 base_offset,
                 index_interval_bytes,
@@ -77,7 +83,7 @@ impl<F> OpenSegment<F> {
 }
 
 /// A request to continue the active segment at `log_end`. All batches before `log_end` must be
-/// durable.
+/// durable in their place.
 #[derive(Debug)]
 pub(crate) struct SegmentReopenRequest {
     pub base_offset: Offset,
@@ -95,12 +101,12 @@ impl SegmentReopenRequest {
         dir: &Path,
     ) -> Result<Option<SegmentLayout>, StorageError> {
         let path = segment_path(dir, self.base_offset, SegmentFile::Log);
-        let newest = disk
+        let marks = disk
             .open(&path, OpenMode::ReadDirect)
-            .and_then(|file| self.newest_recovery_mark(&file));
-        Ok(newest
+            .and_then(|file| self.read_marks(&file));
+        Ok(marks
             .during(Operation::Read, &path)?
-            .map(|(layout, _)| layout))
+            .map(|marks| marks.layout))
     }
 
     /// Durably removes everything after `log_end`, and returns the segment for further appends.
@@ -115,40 +121,36 @@ impl SegmentReopenRequest {
             .during(Operation::Open, &path)?;
         // Even if it fails, `fallocate` waits for the writes that a killed process left in flight.
         let _ = file.reserve_room(BLOCK_BYTES_U64);
-        let mut segment = self
-            .rebuild_open_segment(file)
+        let marks = self
+            .read_marks(&file)
+            .and_then(|marks| marks.ok_or_else(|| invalid("the active segment has no mark".into())))
+            .during(Operation::Read, &path)?;
+        let run_id = draw_run_id(disk).during(Operation::Read, &path)?;
+        let segment = self
+            .rebuild_open_segment(file, &marks, run_id)
             .during(Operation::Read, &path)?;
         LogEndCheckpoint::for_active_segment(self.log_end.offset, self.base_offset)
             .write(disk, dir)?;
-        self.write_recovery_mark_at_end(&mut segment)
+        self.restart_journal(&segment, marks.format)
+            .and_then(|()| clear_old_entries(&segment))
+            .and_then(|()| zero_fill_after_last_batch(&segment))
             .during(Operation::Write, &path)?;
-        zero_fill_after_last_batch(&segment).during(Operation::Write, &path)?;
         Ok(segment)
     }
 
-    fn newest_recovery_mark(
-        &self,
-        file: &impl DiskFile,
-    ) -> io::Result<Option<(SegmentLayout, Box<Mark>)>> {
-        let Some(layout) = SegmentLayout::from_file_length(file.len()?) else {
-            return Ok(None);
-        };
-        Ok(
-            match read_recovery_marks(file, layout, Some(self.log_identity), self.base_offset)? {
-                RecoveryMarks::Of(newest, _) if newest.slots() == RECOVERY_MARKS_PER_SEGMENT => {
-                    Some((layout, newest))
-                }
-                _ => None,
-            },
-        )
+    fn read_marks(&self, file: &impl DiskFile) -> io::Result<Option<SegmentMarks>> {
+        let marks = read_recovery_marks(file, self.log_identity, self.base_offset)?;
+        Ok(marks.filter(|marks| marks.layout.journal_blocks() >= JOURNAL_BLOCKS_MIN))
     }
 
     /// Rebuilds the writer's state from the batches before `log_end`.
-    fn rebuild_open_segment<F: DiskFile>(&self, file: F) -> io::Result<OpenSegment<F>> {
-        let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidData, text);
-        let (layout, newest) = self
-            .newest_recovery_mark(&file)?
-            .ok_or_else(|| invalid("the active segment has no mark".to_owned()))?;
+    fn rebuild_open_segment<F: DiskFile>(
+        &self,
+        file: F,
+        marks: &SegmentMarks,
+        run_id: u64,
+    ) -> io::Result<OpenSegment<F>> {
+        let layout = marks.layout;
         let file = Arc::new(file);
         let space = SpareSegment {
             zero_filled_end: file
@@ -156,6 +158,7 @@ impl SegmentReopenRequest {
                 .unwrap_or(layout.file_bytes()),
             file: Arc::clone(&file),
             layout,
+            run_id,
         };
         let mut segment = OpenSegment::empty(self.base_offset, space, self.index_interval_bytes);
         let mut scanner = BatchScanner::new(&*file, 0, layout.data_capacity_bytes())?;
@@ -177,7 +180,7 @@ impl SegmentReopenRequest {
             )));
         }
         segment.write_position = scanner.position();
-        segment.next_write_sequence = newest.sequence + 1;
+        segment.first_sequence = restart_sequence(marks);
         let mut block = AlignedBuf::zeroed(BLOCK_BYTES);
         read_blocks(
             &*file,
@@ -191,33 +194,100 @@ impl SegmentReopenRequest {
         Ok(segment)
     }
 
-    fn write_recovery_mark_at_end<F: DiskFile>(
+    /// Durably writes the journal entry that names the new end.
+    fn restart_journal<F: DiskFile>(
         &self,
-        segment: &mut OpenSegment<F>,
+        segment: &OpenSegment<F>,
+        format: MarkFormat,
     ) -> io::Result<()> {
-        let mark = Mark {
-            segment_base: self.base_offset,
-            sequence: segment.next_write_sequence,
-            durable_position: segment.write_position,
-            durable_offset: self.log_end.offset,
-            durable_epoch: self.log_end.epoch,
-            start_position: segment.write_position,
-            end_position: segment.write_position,
-            end_offset: self.log_end.offset,
-            end_epoch: self.log_end.epoch,
-            sums: GroupSums::default(),
+        let SpareSegment {
+            file,
+            layout,
+            run_id,
+            ..
+        } = &segment.preallocated_file;
+        let sequence = segment.first_sequence;
+        if format == MarkFormat::Blocks {
+            write_unused_blocks(&**file, *layout, sequence..sequence + 2)?;
+            file.sync_data()?;
+        }
+        let entry = JournalEntry {
+            mark: Mark {
+                segment_base: self.base_offset,
+                sequence,
+                durable_position: segment.write_position,
+                durable_offset: self.log_end.offset,
+                durable_epoch: self.log_end.epoch,
+                start_position: segment.write_position,
+                end_position: segment.write_position,
+                end_offset: self.log_end.offset,
+                end_epoch: self.log_end.epoch,
+                sums: GroupSums::default(),
+            },
+            run_id: *run_id,
+            blocks: layout.entry_blocks(sequence, 1),
+            start_offset: self.log_end.offset,
+            durable_sequence: sequence,
+            placed_position: segment.write_position,
         };
-        let mut block = AlignedBuf::zeroed(BLOCK_BYTES);
-        mark.encode(self.log_identity, &mut block);
-        let SpareSegment { file, layout, .. } = &segment.preallocated_file;
-        write_blocks(
-            &**file,
-            &block,
-            layout.recovery_mark_position(segment.next_write_sequence),
-        )?;
-        segment.next_write_sequence += 1;
+        let mut blocks = AlignedBuf::zeroed(entry.blocks as usize * BLOCK_BYTES);
+        entry.encode(
+            self.log_identity,
+            layout.journal_blocks(),
+            EntryBody::Batches(&[]),
+            &mut blocks,
+        );
+        write_blocks(&**file, &blocks, layout.journal_position(sequence))?;
         file.sync_data()
     }
+}
+
+fn invalid(text: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+/// Returns the sequence number of the entry that restarts the journal.
+///
+/// It takes the block after the newest mark, which must survive if this write is torn. It is also
+/// more than a lap ahead of all stamps, because after a failed flush the disk may hold entries that
+/// a read does not return.
+fn restart_sequence(marks: &SegmentMarks) -> u64 {
+    let ring = marks.layout.journal_blocks();
+    match marks.format {
+        MarkFormat::Blocks => ring + (marks.newest.sequence % ring + 1) % ring,
+        MarkFormat::Journal {
+            next_sequence,
+            sequence_max,
+            ..
+        } => (sequence_max / ring + 3) * ring + next_sequence % ring,
+    }
+}
+
+/// Stamps all blocks of the journal as unused, except those of the entry that has restarted it.
+/// This also removes any damage, which would later make a torn write look like a damaged entry.
+fn clear_old_entries<F: DiskFile>(segment: &OpenSegment<F>) -> io::Result<()> {
+    let SpareSegment { file, layout, .. } = &segment.preallocated_file;
+    let first = segment.first_sequence;
+    let others = first + layout.entry_blocks(first, 1)..first + layout.journal_blocks();
+    write_unused_blocks(&**file, *layout, others)
+}
+
+/// Stamps the journal blocks with these sequence numbers as unused.
+fn write_unused_blocks(
+    file: &impl DiskFile,
+    layout: SegmentLayout,
+    mut sequences: Range<u64>,
+) -> io::Result<()> {
+    let ring = layout.journal_blocks();
+    while !sequences.is_empty() {
+        let first = sequences.start % ring;
+        let count = (sequences.end - sequences.start).min(ring - first);
+        let mut blocks = AlignedBuf::zeroed(count as usize * BLOCK_BYTES);
+        stamp_empty_blocks(ring, first, &mut blocks);
+        write_blocks(file, &blocks, layout.journal_position(first))?;
+        sequences.start += count;
+    }
+    Ok(())
 }
 
 /// Zeroes the segment after its last batch. The first part is written even if it reads as zeros,

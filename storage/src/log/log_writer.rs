@@ -5,8 +5,10 @@
 //! idle log writes a single batch at once, and groups grow with the load, up to `group_bytes_max`.
 //!
 //! ```text
-//! append -> queue -> filling group -> write data + mark -> fsync -> LogEvent::Flushed
+//! append -> queue -> filling group -> write -> fsync -> LogEvent::Flushed
 //! ```
+//!
+//! A small group is written to the segment's journal, and to its place later (`grouping.rs`).
 //!
 //! Batches arrive with offsets and epochs already assigned by the Raft leader. The writer is a
 //! sans-I/O state machine that never blocks or reads a clock. [`LogWriter::poll`] returns the next
@@ -17,18 +19,24 @@
 //!
 //! - Appends, truncations and replacements take effect in queue order, and groups are reported
 //!   durable in offset order.
-//! - At most two groups are in flight. The second starts only when the first is fully written,
-//!   since they may share a block, and only if a full group is queued.
-//! - Each group has one epoch, lies in one segment, and carries a mark that lets recovery
+//! - Small groups are in flight up to the depth that the driver sets. A large one starts only when
+//!   at most one group is in flight, which is fully written, and then only if it is full.
+//! - Each group has one epoch, lies in one segment, and has a journal entry that lets recovery
 //!   distinguish a torn write from corruption.
+//! - A journal block is reused only after a durable entry has called its batches placed.
+//! - All batches are durable in their place before a roll, a truncation or a shutdown begins.
 //! - An epoch is in the epoch checkpoint before its first batch is written.
 //! - A group in a new segment is reported only after the segment's file name is durable.
 //! - A failed flush is fatal and never retried, because the state of the data is then unknown.
 //!   Running out of space while preparing files is retriable.
 
+mod active_segment;
+mod buffers;
+mod completion;
 mod epochs;
 mod grouping;
 mod jobs;
+mod journal_cursor;
 mod maintenance;
 mod preparation;
 mod queue;
@@ -36,32 +44,38 @@ mod schedule;
 mod trimming;
 
 use crate::disk::Disk;
-use crate::error::{Operation, StorageError};
+use crate::error::StorageError;
 use crate::log::command::{LogCommand, StampedBatch};
 use crate::log::config::LogConfig;
 use crate::log::derived::StateAt;
-use crate::log::events::{Flushed, LogEvent, WriterStats};
+use crate::log::events::WriterStats;
 use crate::log::in_place::OpenSegment;
 use crate::log::job::Job;
 use crate::log::seal::UnsealedSegment;
 use crate::log::spare::{SegmentPreallocation, SpareSegment};
 use crate::log::voter_sets::VoterSets;
-use crate::log::write_group::GroupIo;
-use crate::segment::{SegmentFile, SegmentLayout, segment_path};
+use crate::log::write_group::{GROUP_IOS_MAX, GroupIo, JOURNAL_DEPTH_MAX};
+use active_segment::ActiveSegment;
+use buffers::WriteBuffers;
 use epochs::Epochs;
-use grouping::{ActiveSegment, WriteBufferPool, WriteGroupBuilder};
+use grouping::{SubmittedGroup, WriteGroupBuilder};
 use maintenance::{Maintenance, MaintenanceJob};
 pub use preparation::ZeroFillPolicy;
 use queue::{Entry, Queue, QueuedBatch};
 use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
-use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
+use quorate_raft::{Epoch, EpochStart, Generation, Mutant, Offset, OffsetAndEpoch, PlantedBug};
 use quorate_ring::AlignedBuf;
-use std::{io, mem};
+use std::collections::VecDeque;
+use std::mem;
+
+/// The interval for [`LogWriter::settle`]. Batches should be in place within 200 ms of their
+/// commit, and this leaves half of that time to the disk.
+pub const JOURNAL_SETTLE_INTERVAL_MS: u64 = 100;
 
 /// The next I/O to start.
 #[derive(Debug)]
 pub enum Io<D: Disk> {
-    /// A group of batches to write and flush together with asynchronous I/O.
+    /// Writes to the active segment, to be made durable with asynchronous I/O.
     Group(GroupIo<D>),
     /// A blocking job to run on a worker thread.
     Job(Job<D>),
@@ -75,28 +89,13 @@ enum SpareSegmentState<D: Disk> {
     Ready(SpareSegment<D::File>),
 }
 
-/// A write group that has been handed to the I/O driver.
+/// A job that must finish before the next write group starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct SubmittedWriteGroup {
-    sequence: u64,
-    /// The total size of the group's batches.
-    bytes: usize,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum InFlightIo {
-    Nothing,
-    /// One write group. Once `is_flushing` is set, all of its writes have completed.
-    Group {
-        group: SubmittedWriteGroup,
-        is_flushing: bool,
-    },
-    /// A write group that is being flushed, and the group after it.
-    TwoGroups(SubmittedWriteGroup, SubmittedWriteGroup),
+enum ForegroundJob {
     /// A write of the epoch checkpoint or `quorate-log`. Maintenance jobs may run concurrently.
     Checkpoint,
-    /// An exclusive job, which consumes the preallocated segment or changes the directory.
-    Job,
+    /// A job that consumes the preallocated segment or changes the directory, and runs alone.
+    Exclusive,
 }
 
 /// An unresolved out-of-space error.
@@ -155,9 +154,6 @@ pub struct LogWriter<D: Disk> {
     /// Whether the active segment's rename is still in flight. Flushed data is not reported as
     /// durable until the rename completes.
     is_renaming_segment: bool,
-    /// A group of batches that is flushed, but cannot be reported durable until its segment file
-    /// has been renamed.
-    group_awaiting_segment_rename: Option<GroupIo<D>>,
     epochs: Epochs,
     /// The latest voter sets, including those in unflushed batches.
     voter_sets: VoterSets,
@@ -165,7 +161,15 @@ pub struct LogWriter<D: Disk> {
     /// voters batch is written.
     stores_voter_set: bool,
     queue: Queue,
-    in_flight_io: InFlightIo,
+    foreground_job: Option<ForegroundJob>,
+    /// The journal entries whose groups have not been reported yet, in order.
+    submitted_groups: VecDeque<SubmittedGroup>,
+    /// Whether the writes of `submitted_groups` have completed, so that only flushes remain.
+    are_groups_written: bool,
+    /// Whether a placement is in flight.
+    is_placing: bool,
+    /// The number of groups in flight from which a small group waits.
+    journal_depth: usize,
     disk_full_state: Option<DiskFullState>,
     flushed_end: OffsetAndEpoch,
     /// The end offset and epoch of the last batch that was handed to the I/O driver.
@@ -178,20 +182,21 @@ pub struct LogWriter<D: Disk> {
     has_begun_to_close: bool,
     next_write_group: WriteGroupBuilder,
     zero_fill_policy: ZeroFillPolicy,
-    buffers: WriteBufferPool,
+    buffers: WriteBuffers,
     /// The derived state to persist when the log closes.
     derived_state: Option<StateAt>,
     stats: WriterStats,
     maintenance: Maintenance,
+    planted_bug: PlantedBug,
 }
 
 impl<D: Disk> LogWriter<D> {
     pub(crate) fn new(start: InitialWriterState<D>) -> Self {
         let end = start.log_end;
-        let layout = SegmentLayout::with_data_capacity(start.config.segment_bytes);
-        let buffers = WriteBufferPool::new(start.config.group_bytes_max);
+        let layout = start.config.segment_layout(0);
+        let mut buffers = WriteBuffers::new(&start.config);
         Self {
-            active_segment: ActiveSegment::new(start.active_segment),
+            active_segment: ActiveSegment::new(start.active_segment, &mut buffers.open),
             disk: start.disk,
             config: start.config,
             log_identity: start.log_identity,
@@ -204,12 +209,15 @@ impl<D: Disk> LogWriter<D> {
             unsealed_segment: start.unindexed_segment,
 
             is_renaming_segment: false,
-            group_awaiting_segment_rename: None,
             epochs: Epochs::from_stored(start.epochs),
             voter_sets: start.voter_sets,
             stores_voter_set: start.stores_voter_set,
             queue: Queue::default(),
-            in_flight_io: InFlightIo::Nothing,
+            foreground_job: None,
+            submitted_groups: VecDeque::with_capacity(GROUP_IOS_MAX),
+            are_groups_written: false,
+            is_placing: false,
+            journal_depth: 1,
             disk_full_state: None,
             flushed_end: end,
             submitted_end: end,
@@ -223,7 +231,23 @@ impl<D: Disk> LogWriter<D> {
             derived_state: None,
             stats: WriterStats::default(),
             maintenance: Maintenance::new(end.offset),
+            planted_bug: PlantedBug::default(),
         }
+    }
+
+    /// Sets how many small groups may be in flight together. The default is 1. It may change at any
+    /// time, and applies to the groups that start later.
+    ///
+    /// # Panics
+    /// Panics unless `depth` is from 1 to [`JOURNAL_DEPTH_MAX`].
+    pub fn set_journal_depth(&mut self, depth: usize) {
+        assert!((1..=JOURNAL_DEPTH_MAX).contains(&depth), "depth {depth}");
+        self.journal_depth = depth;
+    }
+
+    /// Plants `mutant`. Does nothing without the `mutants` feature of `quorate-raft`.
+    pub fn plant_bug(&mut self, mutant: Option<Mutant>) {
+        self.planted_bug = PlantedBug::new(mutant);
     }
 
     /// Applies a command. Commands after [`LogCommand::Close`] are ignored, which is safe because
@@ -382,11 +406,11 @@ impl<D: Disk> LogWriter<D> {
     /// Returns the number of appended bytes that are not yet durable.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
-        let in_flight = match self.in_flight_io {
-            InFlightIo::Group { group, .. } => group.bytes,
-            InFlightIo::TwoGroups(first, second) => first.bytes + second.bytes,
-            InFlightIo::Nothing | InFlightIo::Checkpoint | InFlightIo::Job => 0,
-        };
+        let in_flight: usize = self
+            .submitted_groups
+            .iter()
+            .map(SubmittedGroup::bytes)
+            .sum();
         self.queue.bytes() + in_flight
     }
 
@@ -435,16 +459,29 @@ impl<D: Disk> LogWriter<D> {
         self.maintenance.is_end_checkpoint_requested = self.has_unnoted_end();
     }
 
+    /// Returns whether the journal has batches that no durable entry calls placed.
+    #[must_use]
+    pub fn has_unsettled_batches(&self) -> bool {
+        self.state == WriterState::Open && !self.active_segment.journal.is_all_recorded()
+    }
+
+    /// Schedules the writes that put all submitted batches in their place, and record that in the
+    /// journal. Call this every [`JOURNAL_SETTLE_INTERVAL_MS`] while
+    /// [`Self::has_unsettled_batches`] is true.
+    pub fn settle(&mut self) {
+        self.active_segment.journal.settle();
+    }
+
     /// Returns the writer's counters since the log was opened.
     #[must_use]
     pub fn stats(&self) -> &WriterStats {
         &self.stats
     }
 
-    /// Returns the reusable data buffers, for registration with io_uring before the first write. An
+    /// Returns the reusable buffers, for registration with io_uring before the first write. An
     /// oversized batch uses a temporary buffer instead.
     pub fn group_buffers(&mut self) -> impl Iterator<Item = &mut AlignedBuf> {
-        self.buffers.data_buffers_mut()
+        self.buffers.iter_mut()
     }
 
     /// Copies queued batches into the next write group. Call this after submitting a group, so that
@@ -463,7 +500,11 @@ impl<D: Disk> LogWriter<D> {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         let maintenance = &self.maintenance;
+        let journal = &self.active_segment.journal;
         self.queue.len() == 0
+            && !journal.is_placement_due()
+            && !journal.is_half_used()
+            && !journal.is_record_due()
             && self.state == WriterState::Open
             && self.is_preallocation_done()
             && self.unsealed_segment.is_none()
@@ -474,111 +515,33 @@ impl<D: Disk> LogWriter<D> {
 
     /// Returns the next I/O to start. After every input, call this until it returns `None`.
     ///
-    /// Up to two write groups can be in flight, one being written and one being flushed. Jobs such
-    /// as a truncation or an epoch checkpoint update never overlap with write groups. One
-    /// maintenance job or segment rename may overlap with them.
+    /// At most [`GROUP_IOS_MAX`] requests for the active segment are in flight. Jobs such as a
+    /// truncation or an epoch checkpoint update never overlap with write groups. One maintenance
+    /// job or segment rename may overlap with them.
     #[must_use]
     pub fn poll(&mut self) -> Option<Io<D>> {
         if matches!(self.state, WriterState::Closed | WriterState::Failed) {
             return None;
         }
-        let main = match self.in_flight_io {
-            InFlightIo::Nothing => self.next_foreground_io(),
-            InFlightIo::Group {
-                is_flushing: true, ..
-            } if !self.is_renaming_segment && self.should_write_during_flush() => {
-                self.next_write_group_io()
-            }
+        let main = match (self.foreground_job, self.submitted_groups.is_empty()) {
+            (None, true) => self.next_foreground_io(),
+            (None, false) if !self.is_renaming_segment => self.next_write_group_io(),
             _ => None,
         };
-        main.or_else(|| self.next_maintenance_job())
-    }
-
-    /// Records that the latest write group is fully written and its flush submitted, so the next
-    /// group may start. A driver that never calls this gets one group at a time.
-    pub fn on_group_written(&mut self) {
-        if let InFlightIo::Group { is_flushing, .. } = &mut self.in_flight_io {
-            *is_flushing = true;
-        }
-    }
-
-    /// Handles the completion of a write group and reclaims its buffers.
-    ///
-    /// # Errors
-    /// Fails if `result` is an error. The writer then stops permanently.
-    ///
-    /// # Panics
-    /// Panics if `io` is not the oldest group in flight.
-    pub fn on_group_done(
-        &mut self,
-        io: GroupIo<D>,
-        result: io::Result<()>,
-    ) -> Result<Option<LogEvent>, StorageError> {
-        if let Err(source) = result {
-            self.state = WriterState::Failed;
-            let path = segment_path(
-                &self.config.dir,
-                self.active_segment.base_offset,
-                SegmentFile::Log,
-            );
-            let at = io.data_position;
-            return Err(StorageError::new(Operation::WriteGroup, &path, at, source));
-        }
-        let (InFlightIo::Group { group, .. } | InFlightIo::TwoGroups(group, _)) = self.in_flight_io
-        else {
-            panic!("a group came back that was not in flight");
-        };
-        assert_eq!(
-            group.sequence, io.summary.sequence,
-            "sequence of the group that came back"
-        );
-        self.stats.groups += 1;
-        self.stats.flushes += 1;
-        self.stats.batches += io.summary.batch_count;
-        self.stats.bytes += group.bytes as u64;
-        if self.is_renaming_segment {
-            self.group_awaiting_segment_rename = Some(io);
-            return Ok(None);
-        }
-        Ok(Some(self.on_group_durable(io)))
-    }
-
-    fn on_group_durable(&mut self, io: GroupIo<D>) -> LogEvent {
-        let end = &io.summary;
-        assert_eq!(
-            end.location.base_offset, self.flushed_end.offset,
-            "start of a flushed group"
-        );
-        self.in_flight_io = match self.in_flight_io {
-            InFlightIo::TwoGroups(_, group) => InFlightIo::Group {
-                group,
-                is_flushing: false,
-            },
-            _ => InFlightIo::Nothing,
-        };
-        self.flushed_end = OffsetAndEpoch::new(end.end_offset, end.end_epoch);
-        self.active_segment.durable_position = end.location.end_position;
-        let flushed = Flushed {
-            generation: end.generation,
-            end_offset: end.end_offset,
-            epoch: end.end_epoch,
-            located: end.location,
-        };
-        self.buffers.recycle_buffers(io.data, io.mark);
-        LogEvent::Flushed(flushed)
+        main.or_else(|| self.next_journal_upkeep())
+            .or_else(|| self.next_maintenance_job())
     }
 
     /// Makes the preallocated file `spare` the active segment. The caller schedules the file's
     /// rename.
     fn begin_next_segment(&mut self, spare: SpareSegment<D::File>) {
-        let is_empty = self.active_segment.write_position == 0;
-        let next = self.new_active_segment(self.flushed_end.offset, spare);
-        let sealed = mem::replace(&mut self.active_segment, next);
-        if !is_empty {
+        let end_position = self.active_segment.sealed_length();
+        let sealed = self.activate_empty_segment(self.flushed_end.offset, spare);
+        if end_position > 0 {
             self.segments.push(self.active_segment.base_offset);
             let before = self.unsealed_segment.replace(UnsealedSegment {
                 file: sealed.file,
-                end_position: sealed.write_position,
+                end_position,
                 indexes: sealed.indexes.finish(),
             });
             assert!(before.is_none(), "two segments are not finished");
@@ -586,16 +549,27 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    fn new_active_segment(&self, base: Offset, spare: SpareSegment<D::File>) -> ActiveSegment<D> {
-        assert_eq!(
-            self.next_write_group.batch_count(),
-            0,
-            "batches for the old segment"
-        );
-        ActiveSegment::new(OpenSegment::empty(
+    fn activate_empty_segment(
+        &mut self,
+        base: Offset,
+        spare: SpareSegment<D::File>,
+    ) -> ActiveSegment<D> {
+        self.activate_segment(OpenSegment::empty(
             base,
             spare,
             self.config.index_interval_bytes,
         ))
+    }
+
+    /// Makes `segment` the active one, and returns the previous one.
+    fn activate_segment(&mut self, segment: OpenSegment<D::File>) -> ActiveSegment<D> {
+        assert!(
+            self.next_write_group.batch_count() == 0
+                && self.submitted_groups.is_empty()
+                && !self.is_placing,
+            "writes for the old segment"
+        );
+        let next = ActiveSegment::new(segment, &mut self.buffers.open);
+        mem::replace(&mut self.active_segment, next)
     }
 }

@@ -1,12 +1,18 @@
 //! Reads of the durable log for lagging replicas and consumers. They block, so they run on a worker
 //! thread, independently of the writer. Every batch is validated before it is returned.
+//!
+//! The newest batches may be only in the journal, with zeros in their place. The cache of the log's
+//! tail normally serves those. So a read tries the place first, and turns to the journal only if
+//! its first batch is not there.
 
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
 use crate::log::index_file::find_entry;
+use crate::log::journal::read_unplaced_batches;
 use crate::log::read_buffer::ReadBuffer;
 use crate::log::read_history::ReadHistory;
 use crate::log::scan::{BatchScanner, READ_BUFFER_BYTES, ScanError, ScannedBatch};
+use crate::log::unplaced::UnplacedBatches;
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
 use quorate_format::BatchHeader;
@@ -205,7 +211,14 @@ impl ReadPlan {
         let first = self.seek_to_start_batch(disk, &mut scanner);
         // The look-up may have shortened the step.
         scanner.set_read_size(step);
-        let next = self.copy_batches(&mut scanner, first, out, go_on);
+        let start = scanner.position();
+        let mut next = self.copy_batches(&mut scanner, first, out, go_on);
+        if matches!(next, Err(ReadError::Corrupt { .. })) {
+            // Without a journal, the segment may have been completed and sealed meanwhile.
+            scanner.overlay(self.unplaced_batches(&file).unwrap_or_default(), u64::MAX);
+            scanner.seek(start);
+            next = self.copy_batches(&mut scanner, first, out, go_on);
+        }
         let window = scanner.into_buffer();
         state.read_buffer = (window.len() <= REUSED_READ_BUFFER_BYTES).then_some(window);
         next.inspect(|next| {
@@ -213,6 +226,12 @@ impl ReadPlan {
                 .recent_reads
                 .record_read(self.segment_base_offset, *next)
         })
+    }
+
+    /// Returns the batches in the journal of the segment's `file`, or `None` if it has no journal.
+    pub(crate) fn unplaced_batches(&self, file: &impl DiskFile) -> Option<UnplacedBatches> {
+        let found = read_unplaced_batches(file, Some(self.segment_base_offset), self.end_position);
+        found.map(|(unplaced, _)| unplaced)
     }
 
     /// Copies batches to `out` and returns the offset after them. The scanner must be at offset

@@ -1,6 +1,7 @@
 //! A sequential, CRC-checking batch reader, shared by recovery, reads, truncation and the tools.
 
 use crate::disk::{DiskFile, is_retriable};
+use crate::log::unplaced::UnplacedBatches;
 use crate::segment::{BLOCK_BYTES, round_down_to_block};
 use quorate_format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use quorate_ring::{AlignedBuf, ReadOnlyMmap};
@@ -48,6 +49,7 @@ pub(crate) struct BatchScanner<R> {
     /// A memory map that, if present, is used instead of `buffer`.
     mmap: Option<ReadOnlyMmap>,
     should_mmap: bool,
+    unplaced: UnplacedBatches,
 }
 
 impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
@@ -93,12 +95,25 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
             read_bytes_max: usize::MAX,
             mmap: None,
             should_mmap: false,
+            unplaced: UnplacedBatches::default(),
         })
     }
 
     /// Limits each disk read to `bytes`, rounded up to whole blocks.
     pub(crate) fn set_read_size(&mut self, bytes: usize) {
         self.read_bytes_max = bytes.max(1).next_multiple_of(BLOCK_BYTES);
+    }
+
+    /// Reads the file anew from now on, as if `unplaced` were in their place, and not past `limit`.
+    pub(crate) fn overlay(&mut self, unplaced: UnplacedBatches, limit: u64) {
+        (self.mmap, self.should_mmap, self.buffered_bytes) = (None, false, 0);
+        self.end_position = self.end_position.min(limit);
+        self.unplaced = unplaced;
+    }
+
+    /// Returns the file position at which the scan ends.
+    pub(crate) fn end_position(&self) -> u64 {
+        self.end_position
     }
 
     /// Continues with the batch at `position`.
@@ -232,6 +247,7 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
             // Not up to the end of the file: a segment that is sealed meanwhile ends at the limit.
             let wanted = (self.end_position - at).min(step as u64) as usize;
             read_blocks(&*self.file, &mut free[..step], at, wanted)?;
+            self.unplaced.copy_into(&mut free[..wanted], at);
             self.buffered_bytes += wanted;
         }
         Ok(())

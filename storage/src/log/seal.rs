@@ -6,15 +6,19 @@
 //! would resurrect the old 101, with a contiguous offset, a valid CRC and a rising epoch. A
 //! full disk has no space for a fresh file, and `in_place.rs` zeroes the old bytes instead.
 //!
+//! Truncating the file removes its journal, and the new length may survive a crash without the
+//! unflushed data. So all batches must be durable in their place beforehand, by a flush of their
+//! own.
+//!
 //! Each step is durable before the next, so a crash always leaves a prefix of the log:
 //! 1. Unlink the segments past the end, highest first, flushing the directory after each.
-//! 2. Truncate the last segment to its exact end, which removes its marks, and flush it.
+//! 2. Truncate the last segment to its exact end, which removes its journal, and flush it.
 //! 3. Unless shutting down, rename the preallocated spare to the end offset and flush the
 //!    directory.
 //!
 //! Commits wait for a roll, so a roll does step 3 first, concurrently with the first write to the
 //! new segment. The full segment is sealed in the background before the next roll. A crash can
-//! therefore leave marks in the second-to-last segment, which recovery then seals, or part of a
+//! therefore leave a journal in the second-to-last segment, which recovery then seals, or part of a
 //! write group in the spare, which recovery zeroes.
 
 use crate::disk::replace::is_no_room;

@@ -7,13 +7,14 @@
 //!
 //! The copy comes from a Fetch that acknowledges nothing, which every node serves even without a
 //! leader. It must have the right checksum, offset, epoch and length. If no voter has the batch,
-//! the node changes nothing and retries. The last block of an active segment is left for the next
-//! append or restart to rewrite.
+//! the node changes nothing and retries. The writer may still write an active segment from the
+//! block with its placed position on, so those blocks are left for a later attempt or a restart.
 
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::read::ReadPlan;
 use crate::log::scan::BatchScanner;
+use crate::log::unplaced::UnplacedBatches;
 use crate::segment::{TEMPORARY_SUFFIX, round_down_to_block};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches};
@@ -109,9 +110,15 @@ impl SegmentRepair {
         let new = new.during(Operation::Open, &part)?;
         // The new file never has the next batch, so all of them come from elsewhere then.
         let old = old.as_ref().unwrap_or(&new);
-        let done = self.emit_repaired_segment(old, path, fetch, &mut |batch, position, _| {
-            write_all(&new, batch, position).during(Operation::Write, &part)
-        });
+        let done = self.emit_repaired_segment(
+            old,
+            &UnplacedBatches::default(),
+            path,
+            fetch,
+            &mut |batch, position, _| {
+                write_all(&new, batch, position).during(Operation::Write, &part)
+            },
+        );
         if !matches!(done, Ok(Repaired::Whole { batches: 1.. })) {
             let _ = disk.remove(&part);
             return done;
@@ -123,7 +130,7 @@ impl SegmentRepair {
         done
     }
 
-    /// Overwrites corrupt batches in place, except in the last block, which the writer may rewrite.
+    /// Overwrites corrupt batches in place, except in the blocks that the writer may rewrite.
     fn repair_active_segment<D: Disk>(
         &self,
         disk: &D,
@@ -132,22 +139,39 @@ impl SegmentRepair {
     ) -> Result<Repaired, StorageError> {
         let file = disk.open(path, OpenMode::Update);
         let file = file.during(Operation::Open, path)?;
+        let journal = disk.open(path, OpenMode::ReadDirect);
+        let journal = journal.during(Operation::Open, path)?;
+        let unplaced = self.read_plan.unplaced_batches(&journal);
+        let placed_position = match &unplaced {
+            Some(unplaced) => unplaced.placed_position,
+            // A sealed segment has no writer. Otherwise its journal is damaged or being cut off.
+            None if file.len().during(Operation::Read, path)? <= self.read_plan.end_position => {
+                u64::MAX
+            }
+            None => 0,
+        };
+        let unplaced = unplaced.unwrap_or_default();
         // Each waits until the block with its end is surely not the last one of the repair.
         let mut waiting: VecDeque<(u64, Vec<u8>)> = VecDeque::new();
         let mut limit = 0;
-        let done =
-            self.emit_repaired_segment(&file, path, fetch, &mut |batch, position, is_new| {
+        let done = self.emit_repaired_segment(
+            &file,
+            &unplaced,
+            path,
+            fetch,
+            &mut |batch, position, is_new| {
                 if is_new {
                     waiting.push_back((position, batch.to_vec()));
                 }
                 // The plan's end position is no bound, because it is too large after a truncation.
-                limit = round_down_to_block(position + batch.len() as u64);
+                limit = round_down_to_block(placed_position.min(position + batch.len() as u64));
                 let is_early = |(at, batch): &mut (u64, Vec<u8>)| *at + batch.len() as u64 <= limit;
                 while let Some((at, batch)) = waiting.pop_front_if(is_early) {
                     write_all(&file, &batch, at).during(Operation::Write, path)?;
                 }
                 Ok(())
-            })?;
+            },
+        )?;
         // The damage may be in the part before that block. Then the next try finds none.
         if let Some((at, batch)) = waiting.front().filter(|(at, _)| *at < limit) {
             let before = &batch[..usize::try_from(limit - at).expect("within a batch")];
@@ -165,11 +189,12 @@ impl SegmentRepair {
     fn emit_repaired_segment<F: DiskFile>(
         &self,
         file: &F,
+        unplaced: &UnplacedBatches,
         path: &Path,
         fetch: FetchRecords<'_>,
         emit: BatchCallback<'_>,
     ) -> Result<Repaired, StorageError> {
-        let walked = self.emit_local_or_fetched_batches(file, path, fetch, emit)?;
+        let walked = self.emit_local_or_fetched_batches(file, unplaced, path, fetch, emit)?;
         let batches = walked.fetched_batch_count;
         let is_at_end =
             self.has_records_after_end || walked.position == self.read_plan.end_position;
@@ -185,6 +210,7 @@ impl SegmentRepair {
     pub(crate) fn emit_local_or_fetched_batches<F: DiskFile>(
         &self,
         file: &F,
+        unplaced: &UnplacedBatches,
         path: &Path,
         fetch: FetchRecords<'_>,
         emit: BatchCallback<'_>,
@@ -194,7 +220,12 @@ impl SegmentRepair {
         let mut count = 0;
         let end = self.read_plan.end_position;
         let mut fetched = Bytes::new();
-        let scan = |position| BatchScanner::new(file, position, end).during(Operation::Read, path);
+        let scan = |position| {
+            let mut scanner =
+                BatchScanner::new(file, position, end).during(Operation::Read, path)?;
+            scanner.overlay(unplaced.clone(), end);
+            Ok::<_, StorageError>(scanner)
+        };
         let mut scanner = scan(0)?;
         while next_offset < self.end_offset {
             let is_in_place = |header: &BatchHeader| {
@@ -244,8 +275,29 @@ mod tests {
     use super::*;
     use crate::log::segment_index::{IndexedSegment, SegmentIndex};
     use crate::sim_disk::SimDisk;
-    use quorate_format::{BatchBuilder, NewRecord, stamp};
+    use quorate_format::{
+        BatchBuilder, EntryBody, JournalEntry, LogIdentity, NewRecord, stamp, stamp_empty_blocks,
+    };
     use quorate_raft::{Epoch, EpochStart};
+
+    /// Returns an active segment whose journal calls `batch` placed.
+    fn active_segment_with(batch: &[u8]) -> Vec<u8> {
+        let mut content = batch.to_vec();
+        content.resize(65_536, 0);
+        let journal = &mut content[49_152..];
+        stamp_empty_blocks(4, 0, journal);
+        let mut entry = JournalEntry::of_spare(1);
+        let end = batch.len() as u64;
+        (entry.placed_position, entry.mark.durable_position) = (end, end);
+        (entry.mark.start_position, entry.mark.end_position) = (end, end);
+        entry.encode(
+            LogIdentity([1; 16]),
+            4,
+            EntryBody::Batches(&[]),
+            &mut journal[..4096],
+        );
+        content
+    }
 
     #[test]
     fn last_batch_of_the_active_segment_is_repaired_except_in_its_last_block() {
@@ -268,8 +320,7 @@ mod tests {
         let whole = Repaired::Whole { batches: 0 };
         for (at, second_try) in [(5_000, whole), (9_000, Repaired::Lacking(Offset(1)))] {
             let disk = SimDisk::new();
-            let mut content = batch.clone();
-            content.resize(65_536, 0);
+            let mut content = active_segment_with(&batch);
             content[at] ^= 1;
             disk.create_dir_all(repair.dir()).unwrap();
             disk.put(&repair.read_plan.segment(), &content);

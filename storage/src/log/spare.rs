@@ -1,19 +1,22 @@
 //! Preallocates the next segment, called the *spare*.
 //!
-//! A spare has its full length, reads as zeros and contains mark 0. It is built in small steps as
-//! `segment.spare.tmp` and renamed to `segment.spare` once durable, so a roll only needs one more
-//! rename.
+//! A spare has its full length, reads as zeros, and ends with a journal that has only entry 0. It
+//! is built in small steps as `segment.spare.tmp` and renamed to `segment.spare` once durable, so a
+//! roll only needs one more rename.
 
 use crate::disk::reserve::{self, SPACE_RESERVE_FILE_NAME};
-use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, read_full, write_blocks};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_blocks};
 use crate::error::{Context, Operation, StorageError};
+use crate::log::journal::JournalCopy;
 use crate::segment::{
-    BLOCK_BYTES_U64, SPARE_SEGMENT_FILE_NAME, SPARE_SEGMENT_TEMP_FILE_NAME, SegmentLayout,
-    round_up_to_block,
+    BLOCK_BYTES, BLOCK_BYTES_U64, SPARE_SEGMENT_FILE_NAME, SPARE_SEGMENT_TEMP_FILE_NAME,
+    SegmentLayout, round_up_to_block,
 };
-use quorate_format::{LogIdentity, Mark, WRITE_GROUP_BLOCKS_MAX};
-use quorate_raft::Offset;
+use quorate_format::{
+    EntryBody, JournalEntry, LogIdentity, WRITE_GROUP_BLOCKS_MAX, stamp_empty_blocks,
+};
 use quorate_ring::AlignedBuf;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -24,6 +27,8 @@ pub(crate) struct SpareSegment<F> {
     pub layout: SegmentLayout,
     /// Zeros were written up to this byte. The rest is only allocated.
     pub zero_filled_end: u64,
+    /// The id in the stamps of the journal's entries.
+    pub run_id: u64,
 }
 
 impl<F: DiskFile> SpareSegment<F> {
@@ -36,24 +41,26 @@ impl<F: DiskFile> SpareSegment<F> {
         SegmentPreallocation {
             file: Some(self.file),
             zero_filled_end: self.zero_filled_end,
-            has_final_file_name: true,
+            finished_run_id: Some(self.run_id),
             ..SegmentPreallocation::new(self.layout, identity)
         }
     }
 
-    /// Zeroes any batches and recovery metadata in this preallocated file. A crash during a segment
-    /// roll can leave them behind. With `keeps_blocks`, the file's blocks all stay allocated.
-    pub(crate) fn zero_stale_content(
-        &self,
+    /// Removes any batches and journal entries from this preallocated file. A crash during a
+    /// segment roll can leave those of one group. With `keeps_blocks`, the file's blocks all stay
+    /// allocated.
+    fn clear_stale_content<D: Disk>(
+        &mut self,
+        disk: &D,
         path: &Path,
+        identity: LogIdentity,
         keeps_blocks: bool,
     ) -> Result<(), StorageError> {
-        let mark_at = self.layout.recovery_mark_position(1);
         // Truncation waits for in-flight writes, including those of a killed process.
         let other_length = if keeps_blocks {
             self.layout.file_bytes() - 1
         } else {
-            mark_at
+            self.layout.journal_position(1)
         };
         for bytes in [other_length, self.layout.file_bytes()] {
             let set = self.file.set_len(bytes);
@@ -62,13 +69,36 @@ impl<F: DiskFile> SpareSegment<F> {
         let group_bytes = (WRITE_GROUP_BLOCKS_MAX as u64 * BLOCK_BYTES_U64)
             .min(self.layout.data_capacity_bytes());
         let zeros = AlignedBuf::zeroed(group_bytes as usize);
-        let marks = AlignedBuf::zeroed((self.layout.file_bytes() - mark_at) as usize);
-        for (at, zeros) in [(0, &zeros), (mark_at, &marks)] {
-            let written = write_blocks(&*self.file, zeros, at);
-            written.map_err(|source| StorageError::new(Operation::Write, path, at, source))?;
-        }
+        write_blocks(&*self.file, &zeros, 0).during(Operation::Write, path)?;
+        self.run_id = write_new_journal(disk, &*self.file, path, self.layout, identity)?;
         self.file.sync_all().during(Operation::Flush, path)
     }
+}
+
+/// Draws the id for the journal entries that follow.
+pub(crate) fn draw_run_id<D: Disk>(disk: &D) -> io::Result<u64> {
+    let id = u128::from_be_bytes(disk.unique_id()?);
+    Ok((id >> 64) as u64 ^ id as u64)
+}
+
+/// Writes all blocks of the journal, with entry 0 in the first. Returns the run id.
+fn write_new_journal<D: Disk>(
+    disk: &D,
+    file: &impl DiskFile,
+    path: &Path,
+    layout: SegmentLayout,
+    identity: LogIdentity,
+) -> Result<u64, StorageError> {
+    let run_id = draw_run_id(disk).during(Operation::Read, path)?;
+    let blocks = layout.journal_blocks();
+    let mut journal = AlignedBuf::zeroed(blocks as usize * BLOCK_BYTES);
+    let (first, rest) = journal.split_at_mut(BLOCK_BYTES);
+    JournalEntry::of_spare(run_id).encode(identity, blocks, EntryBody::Batches(&[]), first);
+    stamp_empty_blocks(blocks, 1, rest);
+    let at = layout.data_capacity_bytes();
+    write_blocks(file, &journal, at)
+        .map_err(|source| StorageError::new(Operation::Write, path, at, source))?;
+    Ok(run_id)
 }
 
 /// A segment being preallocated. It is zero-filled in small steps, so it never occupies the disk or
@@ -81,8 +111,8 @@ pub(crate) struct SegmentPreallocation<F> {
     zero_filled_end: u64,
     /// Whether the next step allocates the remaining space instead of zero-filling it.
     pub skips_zero_fill: bool,
-    /// Whether the file has already been initialized and renamed to `segment.spare`.
-    has_final_file_name: bool,
+    /// The journal's run id, if the file has already been completed and renamed to `segment.spare`.
+    finished_run_id: Option<u64>,
     /// Whether to reserve disk space for state files before allocating this segment.
     should_create_space_reserve: bool,
     /// The active segment's write position at the previous step.
@@ -105,7 +135,7 @@ impl<F> SegmentPreallocation<F> {
             zero_buffer: None,
             zero_filled_end: 0,
             skips_zero_fill: false,
-            has_final_file_name: false,
+            finished_run_id: None,
             should_create_space_reserve: true,
             previous_write_position: None,
             layout,
@@ -119,11 +149,7 @@ impl<F> SegmentPreallocation<F> {
 
     /// Returns the number of bytes left to zero-fill.
     pub(crate) fn zero_fill_bytes_left(&self) -> u64 {
-        if self.has_final_file_name {
-            self.layout.data_capacity_bytes() - self.zero_filled_end
-        } else {
-            self.layout.file_bytes() - self.zero_filled_end
-        }
+        self.layout.data_capacity_bytes() - self.zero_filled_end
     }
 
     pub(crate) fn layout(&self) -> SegmentLayout {
@@ -187,7 +213,8 @@ impl<F: DiskFile> SegmentPreallocation<F> {
         bytes: u64,
     ) -> Result<Option<SpareSegment<F>>, StorageError> {
         let named = dir.join(SPARE_SEGMENT_FILE_NAME);
-        let path = if self.has_final_file_name {
+        let is_named = self.finished_run_id.is_some();
+        let path = if is_named {
             named.clone()
         } else {
             dir.join(SPARE_SEGMENT_TEMP_FILE_NAME)
@@ -196,9 +223,7 @@ impl<F: DiskFile> SegmentPreallocation<F> {
         let layout = self.layout;
         let mut zero_filled_end = layout.data_capacity_bytes();
         let allocate = || file.allocate(layout.file_bytes());
-        if self.skips_zero_fill
-            && (self.has_final_file_name || allocate().during(Operation::Allocate, &path)?)
-        {
+        if self.skips_zero_fill && (is_named || allocate().during(Operation::Allocate, &path)?) {
             zero_filled_end = zero_filled_end.min(self.zero_filled_end);
             self.zero_filled_end = self.zero_filled_end.max(layout.data_capacity_bytes());
         }
@@ -206,11 +231,12 @@ impl<F: DiskFile> SegmentPreallocation<F> {
         if self.zero_fill_bytes_left() > 0 {
             return Ok(None);
         }
-        if !self.has_final_file_name {
-            self.write_initial_recovery_mark(&*file, &path)?;
-        }
+        let run_id = match self.finished_run_id {
+            Some(run_id) => run_id,
+            None => write_new_journal(disk, &*file, &path, layout, self.log_identity)?,
+        };
         file.sync_all().during(Operation::Flush, &path)?;
-        if !self.has_final_file_name {
+        if !is_named {
             disk.rename(&path, &named)
                 .during(Operation::Rename, &named)?;
             disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
@@ -219,6 +245,7 @@ impl<F: DiskFile> SegmentPreallocation<F> {
             file,
             layout,
             zero_filled_end,
+            run_id,
         }))
     }
 
@@ -241,16 +268,6 @@ impl<F: DiskFile> SegmentPreallocation<F> {
         })?;
         self.zero_filled_end += count;
         Ok(())
-    }
-
-    /// Writes the initial recovery metadata, which identifies the segment as preallocated but
-    /// empty.
-    fn write_initial_recovery_mark(&self, file: &F, path: &Path) -> Result<(), StorageError> {
-        let mut block = AlignedBuf::zeroed(BLOCK_BYTES_U64 as usize);
-        Mark::of_spare().encode(self.log_identity, &mut block);
-        let at = self.layout.recovery_mark_position(0);
-        write_blocks(file, &block, at)
-            .map_err(|source| StorageError::new(Operation::Write, path, at, source))
     }
 
     fn open<D: Disk<File = F>>(
@@ -326,11 +343,16 @@ pub(crate) fn preallocate_largest_spare<D: Disk>(
 }
 
 /// Returns the segment preallocated by a previous run, if its layout and log identity match.
+///
+/// Unless that run `was_closed_cleanly`, it may have written to the file, which is cleared again.
+/// With `keeps_blocks`, its blocks all stay allocated meanwhile.
 pub(crate) fn reuse_spare_segment<D: Disk>(
     disk: &D,
     dir: &Path,
     wanted: SegmentLayout,
     identity: LogIdentity,
+    was_closed_cleanly: bool,
+    keeps_blocks: bool,
 ) -> Result<Option<SpareSegment<D::File>>, StorageError> {
     let path = dir.join(SPARE_SEGMENT_FILE_NAME);
     let opened =
@@ -338,19 +360,26 @@ pub(crate) fn reuse_spare_segment<D: Disk>(
     let Some(file) = opened else {
         return Ok(None);
     };
-    let bytes = file.len().during(Operation::Read, &path)?;
-    if SegmentLayout::from_file_length(bytes) != Some(wanted) {
-        return Ok(None);
-    }
-    let mut block = AlignedBuf::zeroed(BLOCK_BYTES_U64 as usize);
     // A spare that cannot be read is as good as none: another takes its place and its name.
-    if read_full(&file, &mut block, wanted.recovery_mark_position(0)).is_err() {
+    let journal = JournalCopy::read(&file).ok().flatten();
+    let journal = journal.filter(|journal| journal.layout == wanted);
+    let Some(state) = journal.and_then(|journal| journal.state(Some(identity), None)) else {
+        return Ok(None);
+    };
+    // The first group of a segment says that nothing is durable. After it, there may be any data.
+    if state.newest.mark.durable_position > 0 {
         return Ok(None);
     }
-    let mark = Mark::decode(&block, identity, Offset(0));
-    Ok((mark == Some(Mark::of_spare())).then(|| SpareSegment {
-        zero_filled_end: file.first_unwritten_position().unwrap_or(bytes),
+    let mut spare = SpareSegment {
+        zero_filled_end: file
+            .first_unwritten_position()
+            .unwrap_or(wanted.file_bytes()),
         file: Arc::new(file),
         layout: wanted,
-    }))
+        run_id: state.newest.run_id,
+    };
+    if !was_closed_cleanly || state.sequence_max > 0 || state.damaged_sectors > 0 {
+        spare.clear_stale_content(disk, &path, identity, keeps_blocks)?;
+    }
+    Ok(Some(spare))
 }

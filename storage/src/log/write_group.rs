@@ -1,49 +1,57 @@
 //! The I/O request for one write group, and the contract for executing it.
 
-use crate::disk::{Disk, DiskFile, is_retriable};
-use quorate_raft::{Epoch, Generation, Offset};
+use crate::disk::{Disk, DiskFile, write_blocks};
+use quorate_raft::Offset;
 use quorate_ring::AlignedBuf;
 use std::io;
 use std::sync::Arc;
 
-/// A group of batches to be written and flushed.
+/// The most small groups that can be in flight together.
+pub const JOURNAL_DEPTH_MAX: usize = 4;
+
+/// The most requests that can be in flight together: the groups, one entry without batches, and
+/// one write that puts batches in their place.
+pub const GROUP_IOS_MAX: usize = JOURNAL_DEPTH_MAX + 2;
+
+/// A write of whole blocks.
+#[derive(Debug)]
+pub struct BlockWrite {
+    /// The block-aligned file position.
+    pub position: u64,
+    /// The blocks to write.
+    pub blocks: AlignedBuf,
+}
+
+/// One or two writes to the active segment, which must become durable.
+///
+/// | request | `entry` | `data` |
+/// |---|---|---|
+/// | a small group | the batches | |
+/// | a large group | checksums | the batches, after any earlier ones that are not in place |
+/// | a placement | | the batches of earlier small groups |
+/// | a record of a placement | no batches | |
 ///
 /// The driver must:
-/// 1. Write all of `data` at `data_position` and all of `mark` at `mark_position`, in any order.
-///    After an interrupted or short write, repeat both.
-/// 2. Call fdatasync once both writes are complete. A failed flush must not be retried.
+/// 1. Write all of `data` and `entry`, in any order. Repeat an interrupted or short write.
+/// 2. Make both durable, by synchronous writes or by an fdatasync that starts after they complete.
+///    A failed flush must not be retried, and must be reported before any later success.
 /// 3. Return the value to `LogWriter::on_group_done`, with the buffers untouched.
 ///
-/// A driver that calls `LogWriter::on_group_written` may receive the next group during the flush.
-/// Flushes must be submitted in group order.
+/// The requests in flight are independent, and may be executed and returned in any order.
 #[derive(Debug)]
 pub struct GroupIo<D: Disk> {
     /// The active segment, opened for direct I/O.
     pub file: Arc<D::File>,
-    /// The block-aligned file position for `data`.
-    pub data_position: u64,
-    /// The blocks to write: the existing bytes of the last partial block, the new batches, and zero
-    /// padding.
-    pub data: AlignedBuf,
-    /// The block-aligned file position for the recovery metadata in `mark`.
-    pub mark_position: u64,
-    /// One block of metadata that lets recovery distinguish a torn write of `data` from corruption.
-    pub mark: AlignedBuf,
-    pub(crate) summary: WriteGroupSummary,
+    /// Batches in their place, between the earlier bytes of their first block and zero padding.
+    pub data: Option<BlockWrite>,
+    /// An entry of the journal.
+    pub entry: Option<BlockWrite>,
+    /// The entry's sequence number, if there is an entry.
+    pub(crate) sequence: Option<u64>,
+    pub(crate) batch_bytes: usize,
 }
 
-/// The log state to report once a write group is flushed.
-#[derive(Clone, Debug)]
-pub(crate) struct WriteGroupSummary {
-    pub sequence: u64,
-    pub generation: Generation,
-    pub end_offset: Offset,
-    pub end_epoch: Epoch,
-    pub batch_count: u64,
-    pub location: GroupLocation,
-}
-
-/// The location of a write group on disk, used to update the in-memory index.
+/// The location of write groups in their segment, used to update the in-memory index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupLocation {
     /// Base offset of the segment.
@@ -56,39 +64,28 @@ pub struct GroupLocation {
     pub end_position: u64,
 }
 
-/// The maximum number of attempts when writes are interrupted or short.
-const WRITE_ATTEMPTS_MAX: usize = 16;
-
 impl<D: Disk> GroupIo<D> {
-    /// Writes and flushes the group on the calling thread. Used by tests, the simulator and nodes
-    /// without io_uring.
+    /// Returns the size of the batches that this request commits. It is 0 for a placement and for
+    /// its record.
+    #[must_use]
+    pub fn batch_bytes(&self) -> usize {
+        self.batch_bytes
+    }
+
+    /// Returns the writes of this request.
+    pub fn writes(&self) -> impl Iterator<Item = &BlockWrite> {
+        self.data.iter().chain(&self.entry)
+    }
+
+    /// Writes and flushes on the calling thread. Used by tests, the simulator and nodes without
+    /// io_uring.
     ///
     /// # Errors
     /// Returns the write or flush error, which is fatal.
     pub fn run_blocking(&self) -> io::Result<()> {
-        for _ in 0..WRITE_ATTEMPTS_MAX {
-            if self.attempt_write()? {
-                return self.file.sync_data();
-            }
+        for write in self.writes() {
+            write_blocks(&*self.file, &write.blocks, write.position)?;
         }
-        Err(io::Error::from(io::ErrorKind::WriteZero))
-    }
-
-    /// Makes one attempt to write the batches and their recovery metadata. Returns whether both
-    /// were written in full.
-    fn attempt_write(&self) -> io::Result<bool> {
-        let writes = [
-            (&self.data, self.data_position),
-            (&self.mark, self.mark_position),
-        ];
-        for (buf, position) in writes {
-            match self.file.write_at(buf, position) {
-                Ok(written) if written == buf.len() => {}
-                Ok(_) => return Ok(false),
-                Err(error) if is_retriable(&error) => return Ok(false),
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(true)
+        self.file.sync_data()
     }
 }

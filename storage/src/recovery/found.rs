@@ -5,6 +5,7 @@ use crate::log::derived::DerivedState;
 use crate::log::index_file::IndexFiles;
 use crate::log::producers::ProducerLimits;
 use crate::log::segment_index::IndexedSegment;
+use crate::log::unplaced::UnplacedBatches;
 use crate::log::voter_sets::{LoggedSet, VoterSets};
 use crate::snapshot::info::SnapshotInfo;
 use quorate_format::LogIdentity;
@@ -44,8 +45,8 @@ pub(crate) struct InspectedLog {
     pub segments: Vec<Offset>,
     /// The in-memory indexes of the non-empty segments.
     pub indexed_segments: Vec<IndexedSegment>,
-    /// The base offset and data length of the second-to-last segment, if it was not sealed.
-    pub unsealed_segment: Option<(Offset, u64)>,
+    /// The end of the second-to-last segment, if it was not sealed.
+    pub unsealed_segment: Option<UnsealedEnd>,
     pub last_segment_state: LastSegmentState,
     /// Where the log begins, and the epoch of the record before it.
     pub log_start: OffsetAndEpoch,
@@ -86,14 +87,22 @@ pub(crate) enum LastSegmentState {
     Sealed { position: u64 },
     /// The segment still ends with recovery metadata, so it was active when the process stopped.
     Active {
-        /// The file position up to which data is known to be durable.
-        durable_position: u64,
-        /// The file position where the last intact batch ends.
-        position: u64,
+        end: UnsealedEnd,
         torn: Option<Torn>,
     },
     /// The segment was written by Kafka.
     Foreign { position: u64, torn: Option<Torn> },
+}
+
+/// The end of a segment that still has its marks.
+#[derive(Clone, Debug)]
+pub(crate) struct UnsealedEnd {
+    /// The file position where the last intact batch ends.
+    pub position: u64,
+    /// The batches before `position` that are not known to be durable in their place.
+    pub unplaced: UnplacedBatches,
+    /// The number of damaged sectors in the journal, none of which the log needs.
+    pub damaged_journal_sectors: usize,
 }
 
 /// A torn write found after the last intact batch of the log.

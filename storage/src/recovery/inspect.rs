@@ -7,15 +7,17 @@
 //! - The second-to-last segment may still have marks after an interrupted roll. It must be intact
 //!   to the end of its newest write group, with nothing after it, because the roll followed that
 //!   flush.
-//! - The active segment must be intact up to the newest mark's durable position, which was flushed
-//!   before that mark was submitted.
-//! - The newest mark's group counts as torn if every bad block still has some of its previous
-//!   content. Any other bad block was corrupted later. The group may then have been acknowledged,
-//!   so it is not truncated.
-//! - The preceding group may also be torn if it was still being flushed when the newest began. It
-//!   is checked against its own mark. If that mark is missing, it was never flushed.
-//! - Nothing after the newest mark's group was acknowledged. Intact batches there are kept and the
-//!   rest is discarded.
+//! - The active segment is read as if the small groups in its journal were in their place. It must
+//!   be intact up to the newest mark's durable position, which was flushed before that mark was
+//!   submitted.
+//! - The later groups may have been acknowledged, up to the first whose journal entry is torn
+//!   (`log/journal.rs`). A fault in a small one is corruption.
+//! - A large one counts as torn if every bad block still has some of its previous content. Any
+//!   other bad block was corrupted later, so the group is not truncated.
+//! - Nothing after a torn group or the last one was acknowledged. Intact batches there are kept and
+//!   the rest is discarded.
+//! - A release up to 0.8 wrote every group like a large one, with its mark in a block of its own.
+//!   If that block is missing, the group was never flushed.
 //! - Offsets must be contiguous. The CRC does not cover a batch's epoch, so the epoch must match
 //!   the epoch checkpoint and must not exceed the one in `quorum-state`.
 //! - The log must reach the end recorded in the known-end file (`known_end.rs`).

@@ -15,7 +15,7 @@ use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, read_full, write_
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::read_clean_shutdown;
 use crate::log::log_start::LogStart;
-use crate::log::marks::{RecoveryMarks, has_nonzero_byte, read_recovery_marks};
+use crate::log::marks::{SegmentMarks, has_nonzero_byte, read_recovery_marks};
 use crate::log::recovery_point::RecoveryPoint;
 use crate::log::scan::BatchScanner;
 use crate::log::segment_index::{IndexedSegment, SegmentIndex};
@@ -27,14 +27,14 @@ use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
 use crate::recovery::inspect::segment_base_offsets;
 use crate::recovery::snapshot::begin_replace_with_snapshot;
 use crate::segment::{
-    SegmentFile, SegmentLayout, TEMPORARY_SUFFIX, is_bootstrap_snapshot,
-    is_kafka_producer_snapshot, parse_segment_name, parse_snapshot_id, segment_path,
+    SegmentFile, TEMPORARY_SUFFIX, is_bootstrap_snapshot, is_kafka_producer_snapshot,
+    parse_segment_name, parse_snapshot_id, segment_path,
 };
 use crate::snapshot::check::check_snapshot;
 use crate::snapshot::download::{Download, DownloadError};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot};
 use bytes::Bytes;
-use quorate_format::{LogIdentity, Mark};
+use quorate_format::LogIdentity;
 use quorate_raft::{ElectionState, Epoch, EpochStart, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -136,6 +136,7 @@ pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
     let snapshots = names
         .iter()
         .filter(|name| parse_snapshot_id(name).is_some());
+    let identity = read_log_identity(disk, dir).ok().flatten();
     // Kafka's snapshots name the voters after their header.
     for (path, count) in snapshots.map(|name| (dir.join(name), 3)).chain(segments) {
         let Ok(file) = disk.open(&path, OpenMode::Read) else {
@@ -144,6 +145,12 @@ pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
         let Ok(mut scanner) = BatchScanner::new(&file, 0, u64::MAX) else {
             continue;
         };
+        let name = path.file_name().and_then(|name| name.to_str());
+        if let (Some(identity), Some((base, _))) = (identity, name.and_then(parse_segment_name))
+            && let Ok(Some(marks)) = read_recovery_marks(&file, identity, base)
+        {
+            scanner.overlay(marks.unplaced, marks.layout.data_capacity_bytes());
+        }
         for _ in 0..count {
             match scanner.next() {
                 Ok(Some(batch)) => sets.extend(voters_in(batch.bytes)),
@@ -204,79 +211,58 @@ impl<D: Disk> DamagedLog<'_, D> {
         let path = segment_path(self.dir, base, SegmentFile::Log);
         let file = none_if_not_found(self.disk.open(&path, OpenMode::Read))
             .during(Operation::Open, &path)?;
-        let marks = self
-            .newest_recovery_mark(file.as_ref(), base)
-            .during(Operation::Read, &path)?;
+        let read_marks = |file| read_recovery_marks(file, self.log_identity, base);
+        let marks = file.as_ref().map_or(Ok(None), read_marks);
+        let marks = marks.during(Operation::Read, &path)?;
         let next = self.segments.iter().find(|next| **next > base).copied();
         let closed = read_clean_shutdown(self.disk, self.dir)?.map(|clean| clean.log_end_offset);
-        let end = match (next.or(closed), &marks) {
-            (Some(end), _) => end,
-            (None, Some((mark, _))) => mark.end_offset,
-            (None, None) => return Ok(PeerRepairOutcome::Unsafe),
+        let marked_end = || marks.as_ref()?.acknowledged_end_max();
+        let Some(end) = next.or(closed).or_else(marked_end) else {
+            return Ok(PeerRepairOutcome::Unsafe);
         };
-        let data_bytes = marks.as_ref().map(|(_, data_bytes)| *data_bytes);
         let active = marks.as_ref().filter(|_| next.is_none());
         // The newest groups may be torn, in which case no peer may have them. Repair older damage
         // first and let the next recovery classify them.
         let mut mended = PeerRepairOutcome::Unsafe;
-        if let Some((mark, _)) = active {
-            mended =
-                self.rebuild_segment(file.as_ref(), base..mark.durable_offset, data_bytes, others)?;
+        if let Some(active) = active {
+            let durable = base..active.newest.durable_offset;
+            mended = self.rebuild_segment(file.as_ref(), durable, marks.as_ref(), others)?;
         }
         if mended == PeerRepairOutcome::Unsafe {
-            mended = self.rebuild_segment(file.as_ref(), base..end, data_bytes, others)?;
+            mended = self.rebuild_segment(file.as_ref(), base..end, marks.as_ref(), others)?;
         }
         if mended != PeerRepairOutcome::Lacking {
             return Ok(mended);
         }
-        if let (Some((mark, data_bytes)), Some(file)) = (active, &file) {
-            let more = has_nonzero_byte(file, mark.end_position, *data_bytes);
+        if let (Some(marks), Some(file)) = (active, &file) {
+            let capacity = marks.layout.data_capacity_bytes();
+            let more = has_nonzero_byte(file, marks.newest.end_position, capacity);
             // Perhaps only the mark of these batches is lost.
-            if more.during(Operation::Read, &path)? {
+            if end <= marks.newest.end_offset && more.during(Operation::Read, &path)? {
                 return Ok(PeerRepairOutcome::Lacking);
             }
         }
         self.replace_by_snapshot(end, next.is_none(), others)
     }
 
-    /// Returns the recovery metadata of a segment's latest write, and the segment's capacity in
-    /// bytes. Returns `None` if the segment is missing or has no such metadata.
-    fn newest_recovery_mark(
-        &self,
-        file: Option<&D::File>,
-        base: Offset,
-    ) -> std::io::Result<Option<(Mark, u64)>> {
-        let Some(file) = file else {
-            return Ok(None);
-        };
-        let Some(layout) = SegmentLayout::from_file_length(file.len()?) else {
-            return Ok(None);
-        };
-        Ok(
-            match read_recovery_marks(file, layout, Some(self.log_identity), base)? {
-                RecoveryMarks::Of(mark, _) => {
-                    let data_bytes = layout.capacity_excluding_blocks(mark.slots());
-                    Some((*mark, data_bytes))
-                }
-                RecoveryMarks::None | RecoveryMarks::OfAnotherLog => None,
-            },
-        )
-    }
-
     /// Rebuilds the segment for `offsets` in a temporary file, and renames it into place when
     /// complete.
     ///
-    /// For an unsealed segment, `data_bytes` is its capacity. The bytes after the rebuilt batches,
-    /// including the recovery metadata, are then copied unchanged.
+    /// An unsealed segment has `marks`. The bytes after the rebuilt batches, including the journal,
+    /// are then copied unchanged. A damaged entry no longer matters once its batches are in place.
     fn rebuild_segment(
         &self,
         old: Option<&D::File>,
         offsets: std::ops::Range<Offset>,
-        data_bytes: Option<u64>,
+        marks: Option<&SegmentMarks>,
         others: &mut dyn PeerRepairSource,
     ) -> Result<PeerRepairOutcome, StorageError> {
         let base = offsets.start;
         let end = offsets.end;
+        let data_bytes = marks.map(|marks| marks.layout.data_capacity_bytes());
+        let unplaced = marks
+            .map(|marks| marks.unplaced.clone())
+            .unwrap_or_default();
         let segment = IndexedSegment::new_sealed(base, data_bytes.unwrap_or(SEGMENT_BYTES_LIMIT));
         let dir = self.dir.to_path_buf();
         let index = SegmentIndex::new(dir, base, end, vec![segment], self.epochs.clone());
@@ -294,6 +280,7 @@ impl<D: Disk> DamagedLog<'_, D> {
             let old = old.unwrap_or(&new);
             let walked = repair.emit_local_or_fetched_batches(
                 old,
+                &unplaced,
                 &path,
                 &mut |from| others.fetch_records(from),
                 &mut |batch, at, _| write_all(&new, batch, at).during(Operation::Write, &part),

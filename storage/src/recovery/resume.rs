@@ -2,9 +2,10 @@
 //! active segment. If a crash interrupts any step, the next startup repeats it with the same
 //! result.
 //!
-//! Readable records are not necessarily durable, because a process can die between write and flush.
-//! Records after the newest mark's durable position are therefore rewritten and flushed before the
-//! log end is reported. The bytes are identical, so the marks stay valid across another crash.
+//! Readable records are not necessarily durable, because a process can die between write and flush,
+//! and the newest may be only in the journal. All records after the newest mark's placed position
+//! are therefore written to their place and flushed, before the journal is cut off or restarted.
+//! They are the bytes that the marks expect, so the marks stay valid across another crash.
 //!
 //! On a full disk, the old active segment is continued instead (`log/in_place.rs`).
 
@@ -29,7 +30,7 @@ use crate::log::state_file::{
     LOG_IDENTITY_FILE_NAME, PARTITION_METADATA_FILE_NAME, write_epoch_checkpoint,
 };
 use crate::log::voter_sets::LoggedSet;
-use crate::recovery::found::{InspectedLog, LastSegmentState, Torn};
+use crate::recovery::found::{InspectedLog, LastSegmentState, Torn, UnsealedEnd};
 use crate::recovery::next_start::check_free_inodes;
 use crate::segment::{
     SPARE_SEGMENT_FILE_NAME, SegmentFile, SegmentLayout, round_down_to_block, round_up_to_block,
@@ -103,8 +104,10 @@ pub struct RecoveryReport {
     pub log_end: Offset,
     /// Epoch of the last batch; 0 for an empty log.
     pub end_epoch: Epoch,
-    /// The number of bytes rewritten because they were readable but possibly not durable.
+    /// The number of bytes rewritten because they were possibly not durable in their place.
     pub rewritten_bytes: u64,
+    /// The number of damaged sectors in the active segment's journal, none of which the log needed.
+    pub damaged_journal_sectors: usize,
     /// The torn write that was truncated, if any.
     pub torn: Option<Torn>,
     /// The number of epoch checkpoint entries dropped because their epochs had no records.
@@ -138,6 +141,10 @@ impl fmt::Display for RecoveryReport {
         if self.rewritten_bytes > 0 {
             write!(f, "; rewrote the last {} bytes", self.rewritten_bytes)?;
         }
+        if self.damaged_journal_sectors > 0 {
+            let count = self.damaged_journal_sectors;
+            write!(f, "; ignored {count} damaged sectors of the journal")?;
+        }
         if self.epochs_dropped > 0 {
             write!(
                 f,
@@ -164,8 +171,7 @@ pub(crate) fn repair_and_open_log<D: Disk>(
     config: LogConfig,
     found: InspectedLog,
 ) -> Result<OpenedLog<D>, RecoveryError> {
-    let layout = SegmentLayout::with_data_capacity(config.segment_bytes);
-    let needed = layout.file_bytes() + RESERVE_FILE_BYTES as u64;
+    let needed = config.segment_file_bytes() + RESERVE_FILE_BYTES as u64;
     let dir = config.dir.clone();
     apply_inspection_result(disk, config, found).map_err(|source| {
         if source.is_no_room() {
@@ -196,7 +202,7 @@ fn apply_inspection_result<D: Disk>(
     repair.prepare_directory(config.topic_id)?;
     repair.seal_second_to_last_segment()?;
     let rewritten_bytes = repair.make_recovered_tail_durable()?;
-    let layout = SegmentLayout::with_data_capacity(config.segment_bytes);
+    let layout = config.segment_layout(0);
     let plan = repair.plan_active_segment(layout, config.index_interval_bytes)?;
     // The log end must be final before the epochs of the discarded batches are forgotten.
     let (continued, prepared) = match plan {
@@ -330,8 +336,9 @@ impl<D: Disk> LogRepair<'_, D> {
         let path = segment_path(self.dir, segment, SegmentFile::Log);
         let opened = self.disk.open(&path, OpenMode::Direct);
         let file = opened.during(Operation::Open, &path)?;
-        if let Some((_, position)) = self.inspection.unsealed_segment {
-            truncate_file(&file, &path, position)?;
+        if let Some(end) = &self.inspection.unsealed_segment {
+            place_and_flush(&file, &path, end)?;
+            truncate_file(&file, &path, end.position)?;
         }
         file.sync_all().during(Operation::Flush, &path)
     }
@@ -339,18 +346,10 @@ impl<D: Disk> LogRepair<'_, D> {
     /// Makes the recovered batches of an active segment durable. Returns the number of bytes
     /// rewritten.
     fn make_recovered_tail_durable(&self) -> Result<u64, StorageError> {
-        let (
-            Some(&base),
-            &LastSegmentState::Active {
-                durable_position,
-                position,
-                ..
-            },
-        ) = (
+        let (Some(&base), LastSegmentState::Active { end, .. }) = (
             self.inspection.segments.last(),
             &self.inspection.last_segment_state,
-        )
-        else {
+        ) else {
             return Ok(0);
         };
         let path = segment_path(self.dir, base, SegmentFile::Log);
@@ -358,8 +357,8 @@ impl<D: Disk> LogRepair<'_, D> {
             .disk
             .open(&path, OpenMode::Direct)
             .during(Operation::Open, &path)?;
-        rewrite_and_flush_range::<D>(&file, &path, durable_position, position)?;
-        Ok(position - durable_position)
+        place_and_flush(&file, &path, end)?;
+        Ok(end.position.saturating_sub(end.unplaced.placed_position))
     }
 
     /// Decides whether the active segment is continued because the disk is full. A segment that is
@@ -369,7 +368,7 @@ impl<D: Disk> LogRepair<'_, D> {
         wanted: SegmentLayout,
         index_interval_bytes: u64,
     ) -> Result<ActiveSegmentPlan<D::File>, StorageError> {
-        let (Some(&base_offset), Some(log_identity), LastSegmentState::Active { position, .. }) = (
+        let (Some(&base_offset), Some(log_identity), LastSegmentState::Active { end, .. }) = (
             self.inspection.segments.last(),
             self.inspection.log_identity,
             &self.inspection.last_segment_state,
@@ -388,7 +387,7 @@ impl<D: Disk> LogRepair<'_, D> {
         let Some(layout) = in_place.layout_if_reopenable(self.disk, self.dir)? else {
             return Ok(ActiveSegmentPlan::Roll(None));
         };
-        if layout.data_capacity_bytes() - position < SEGMENT_REOPEN_FREE_BYTES_MIN
+        if layout.data_capacity_bytes() - end.position < SEGMENT_REOPEN_FREE_BYTES_MIN
             && self.write_stale_indexes(Some(base_offset))?.is_none()
             && let Some(spare) =
                 none_if_disk_full(self.preallocate_next_segment(log_identity, wanted))?
@@ -482,7 +481,10 @@ impl<D: Disk> LogRepair<'_, D> {
         match self.inspection.last_segment_state {
             LastSegmentState::Missing => None,
             LastSegmentState::Sealed { position }
-            | LastSegmentState::Active { position, .. }
+            | LastSegmentState::Active {
+                end: UnsealedEnd { position, .. },
+                ..
+            }
             | LastSegmentState::Foreign { position, .. } => Some(position),
         }
     }
@@ -533,15 +535,16 @@ impl<D: Disk> LogRepair<'_, D> {
         identity: LogIdentity,
         layout: SegmentLayout,
     ) -> Result<SpareSegment<D::File>, StorageError> {
-        let left = reuse_spare_segment(self.disk, self.dir, layout, identity)?;
-        if self.inspection.clean_shutdown.is_none()
-            && let Some(spare) = &left
-        {
-            spare.zero_stale_content(
-                &self.dir.join(SPARE_SEGMENT_FILE_NAME),
-                may_lack_space(self.disk, self.dir, 0),
-            )?;
-        }
+        let is_clean = self.inspection.clean_shutdown.is_some();
+        let keeps_blocks = may_lack_space(self.disk, self.dir, 0);
+        let left = reuse_spare_segment(
+            self.disk,
+            self.dir,
+            layout,
+            identity,
+            is_clean,
+            keeps_blocks,
+        )?;
         match left {
             Some(spare) => Ok(spare),
             None => preallocate_largest_spare(self.disk, self.dir, layout, identity),
@@ -549,24 +552,26 @@ impl<D: Disk> LogRepair<'_, D> {
     }
 }
 
-/// Writes the bytes from `from` to `to` again as they are, and flushes them.
-fn rewrite_and_flush_range<D: Disk>(
-    file: &D::File,
+/// Writes the batches after the placed position to their place, from the journal or as they are,
+/// and flushes them.
+pub(crate) fn place_and_flush(
+    file: &impl DiskFile,
     path: &Path,
-    from: u64,
-    to: u64,
+    end: &UnsealedEnd,
 ) -> Result<(), StorageError> {
     const STEP_BYTES: u64 = 1024 * 1024;
-    if from == to {
+    let (from, to) = (end.unplaced.placed_position, end.position);
+    if from >= to {
         return Ok(());
     }
     let mut at = round_down_to_block(from);
-    let end = round_up_to_block(to);
-    while at < end {
-        let count = STEP_BYTES.min(end - at) as usize;
+    let limit = round_up_to_block(to);
+    while at < limit {
+        let count = STEP_BYTES.min(limit - at) as usize;
         let mut buf = AlignedBuf::zeroed(count);
         let failed = |operation| move |source| StorageError::new(operation, path, at, source);
         read_blocks(file, &mut buf, at, count).map_err(failed(Operation::Read))?;
+        end.unplaced.copy_into(&mut buf, at);
         write_blocks(file, &buf, at).map_err(failed(Operation::Write))?;
         at += count as u64;
     }
@@ -598,6 +603,10 @@ fn build_recovery_report(
         log_end: found.log_end,
         end_epoch: found.end_epoch,
         rewritten_bytes,
+        damaged_journal_sectors: match &found.last_segment_state {
+            LastSegmentState::Active { end, .. } => end.damaged_journal_sectors,
+            _ => 0,
+        },
         torn,
         epochs_dropped,
     }

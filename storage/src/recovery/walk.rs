@@ -9,16 +9,18 @@ use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::marks::{
-    RecoveryMarks, find_write_group_corruption, has_nonzero_byte, log_identity_in_recovery_marks,
-    read_recovery_marks,
+    MarkFormat, SegmentMarks, has_nonzero_byte, log_identity_in_recovery_marks, read_recovery_marks,
 };
 use crate::log::scan::{BatchScanner, READ_BUFFER_BYTES, ScanError};
 use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries};
 use crate::log::state_file::LOG_IDENTITY_FILE_NAME;
+use crate::log::unplaced::UnplacedBatches;
 use crate::log::voter_sets::VoterSets;
-use crate::recovery::found::{InspectionParams, LastSegmentState, ProgressCallback, Torn};
+use crate::recovery::found::{
+    InspectionParams, LastSegmentState, ProgressCallback, Torn, UnsealedEnd,
+};
 use crate::recovery::read_ahead::ReadAhead;
-use crate::segment::{SegmentFile, SegmentLayout, segment_path};
+use crate::segment::{SegmentFile, segment_path};
 use quorate_format::{BatchHeader, LogIdentity, Mark};
 use quorate_raft::{Epoch, EpochStart, Instant, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
@@ -40,8 +42,8 @@ pub(crate) struct RecoveryScan<'a> {
     pub indexed_segments: Vec<IndexedSegment>,
     /// Rebuilt contents for index files that are missing or incorrect.
     pub stale_indexes: Vec<IndexFiles>,
-    /// The base offset and data length of the second-to-last segment, if it was not sealed.
-    pub unsealed_segment: Option<(Offset, u64)>,
+    /// The end of the second-to-last segment, if it was not sealed.
+    pub unsealed_segment: Option<UnsealedEnd>,
     /// The latest voter sets scanned.
     pub voter_sets: VoterSets,
     /// The state derived from the batches so far.
@@ -188,45 +190,40 @@ impl<'a> RecoveryScan<'a> {
         let file = disk
             .open(&path, OpenMode::ReadDirect)
             .during(Operation::Open, &path)?;
-        if self.params.ignores_recovery_marks {
-            return self.scan_kafka_segment(&file, &path, base, disk);
-        }
-        let file_bytes = file.len().during(Operation::Read, &path)?;
-        let layout = SegmentLayout::from_file_length(file_bytes)
-            .filter(|_| place != SegmentPositionInLog::Before);
-        let marks = match layout {
-            Some(layout) => {
-                read_recovery_marks(&file, layout, identity, base).during(Operation::Read, &path)?
+        let may_have_marks = place != SegmentPositionInLog::Before;
+        let marks = match identity.filter(|_| may_have_marks) {
+            Some(identity) => {
+                read_recovery_marks(&file, identity, base).during(Operation::Read, &path)?
             }
-            None => RecoveryMarks::None,
+            None => None,
         };
-        match (marks, layout) {
-            (RecoveryMarks::Of(mark, before), Some(layout)) => {
-                let marks = (&*mark, before.as_deref());
-                match place {
-                    SegmentPositionInLog::Last => {
-                        self.scan_active_segment(&file, &path, base, layout, marks)
-                    }
-                    _ => self.scan_unsealed_segment(&file, &path, base, layout, marks),
-                }
+        if self.params.ignores_recovery_marks {
+            let unplaced = marks.map(|marks| marks.unplaced).unwrap_or_default();
+            return self.scan_kafka_segment(&file, &path, base, &unplaced, disk);
+        }
+        let is_of_another_log = || -> Result<bool, StorageError> {
+            let marked = log_identity_in_recovery_marks(&file).during(Operation::Read, &path)?;
+            Ok(marked.is_some() && marked != identity)
+        };
+        match (marks, place) {
+            (Some(marks), SegmentPositionInLog::Last) => {
+                self.scan_active_segment(&file, &path, base, marks)
             }
-            (RecoveryMarks::OfAnotherLog, _) => Err(self.wrong_log_identity_error(&path)),
-            _ if place == SegmentPositionInLog::Last && identity.is_none() => {
-                self.scan_kafka_segment(&file, &path, base, disk)
+            (Some(marks), _) => self.scan_unsealed_segment(&file, &path, base, marks),
+            _ if identity.is_none() && may_have_marks && is_of_another_log()? => {
+                Err(self.wrong_log_identity_error(&path))
+            }
+            (_, SegmentPositionInLog::Last) if identity.is_none() => {
+                self.scan_kafka_segment(&file, &path, base, &UnplacedBatches::default(), disk)
             }
             _ => match self.scan_sealed_segment(&file, &path, base, disk) {
                 // Under a wrong identity, an active segment looks like a damaged sealed one.
-                Err(error @ RecoveryError::Corrupt { .. })
-                    if self.params.may_rebuild_missing_metadata =>
+                Err(RecoveryError::Corrupt { .. })
+                    if self.params.may_rebuild_missing_metadata
+                        && may_have_marks
+                        && is_of_another_log()? =>
                 {
-                    let marked =
-                        log_identity_in_recovery_marks(&file).during(Operation::Read, &path)?;
-                    let is_other = layout.is_some() && marked.is_some() && marked != identity;
-                    Err(if is_other {
-                        self.wrong_log_identity_error(&path)
-                    } else {
-                        error
-                    })
+                    Err(self.wrong_log_identity_error(&path))
                 }
                 tail => tail,
             },
@@ -247,7 +244,8 @@ impl<'a> RecoveryScan<'a> {
         base: Offset,
         disk: &D,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let extent = self.scan_intact_prefix(file, path, base, u64::MAX, &[])?;
+        let unplaced = &UnplacedBatches::default();
+        let extent = self.scan_intact_prefix(file, path, base, u64::MAX, unplaced, &[])?;
         if let Some(fault) = extent.corruption {
             return Err(fault.into_recovery_error(path));
         }
@@ -261,9 +259,10 @@ impl<'a> RecoveryScan<'a> {
         file: &D::File,
         path: &Path,
         base: Offset,
+        unplaced: &UnplacedBatches,
         disk: &D,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let extent = self.scan_intact_prefix(file, path, base, u64::MAX, &[])?;
+        let extent = self.scan_intact_prefix(file, path, base, u64::MAX, unplaced, &[])?;
         self.detect_stale_indexes(disk, extent.indexes);
         let torn = extent.corruption.map(|fault| to_torn_write(path, fault));
         let position = extent.end_position;
@@ -276,25 +275,24 @@ impl<'a> RecoveryScan<'a> {
         file: &F,
         path: &Path,
         base: Offset,
-        layout: SegmentLayout,
-        marks: (&Mark, Option<&Mark>),
+        mut marks: SegmentMarks,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let tail = self.scan_active_segment(file, path, base, layout, marks)?;
-        let LastSegmentState::Active { position, torn, .. } = &tail else {
+        // The next segment's base offset tells where this one ends.
+        marks.destroyed_head = None;
+        let marked_end = marks.newest.end_position;
+        let tail = self.scan_active_segment(file, path, base, marks)?;
+        let LastSegmentState::Active { end, torn } = &tail else {
             unreachable!("an active segment");
         };
         if let Some(torn) = torn {
             let fault = FileCorruption {
                 position: torn.position,
-                expected: format!(
-                    "batches up to byte {} and only zeros after them",
-                    marks.0.end_position
-                ),
+                expected: format!("batches up to byte {marked_end} and only zeros after them"),
                 found: torn.reason.clone(),
             };
             return Err(fault.into_recovery_error(path));
         }
-        self.unsealed_segment = Some((base, *position));
+        self.unsealed_segment = Some(end.clone());
         Ok(tail)
     }
 
@@ -303,13 +301,13 @@ impl<'a> RecoveryScan<'a> {
         file: &F,
         path: &Path,
         base: Offset,
-        layout: SegmentLayout,
-        marks: (&Mark, Option<&Mark>),
+        marks: SegmentMarks,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let (mark, before) = marks;
-        let [durable, end] = self.expected_batch_boundaries(mark, base);
-        let data_bytes = layout.capacity_excluding_blocks(mark.slots());
-        let extent = self.scan_intact_prefix(file, path, base, data_bytes, &[durable, end])?;
+        let mark = &marks.newest;
+        let awaited @ [durable, end] = self.expected_batch_boundaries(mark, base);
+        let data_bytes = marks.layout.data_capacity_bytes();
+        let extent =
+            self.scan_intact_prefix(file, path, base, data_bytes, &marks.unplaced, &awaited)?;
         // Zeros after the data also stop the scan. The marks decide whether the stop is an error.
         let fault = extent
             .corruption
@@ -319,41 +317,48 @@ impl<'a> RecoveryScan<'a> {
             return Err(missing_boundary_error(extent.end_position, fault, durable)
                 .into_recovery_error(path));
         }
-        if extent.end_position >= mark.end_position {
-            if !extent.expected_boundaries_found[1] {
-                return Err(missing_boundary_error(extent.end_position, fault, end)
-                    .into_recovery_error(path));
-            }
-        } else {
-            // Without a mark of its own the group before was never flushed.
-            let is_newest = extent.end_position >= mark.start_position;
-            let group = if is_newest { Some(mark) } else { before };
-            let judged = group.map(|mark| find_write_group_corruption(file, mark, &fault));
-            let damage = judged.transpose().during(Operation::Read, path)?;
-            if let Some(damage) = damage.flatten() {
-                return Err(damage.into_recovery_error(path));
-            }
+        if extent.end_position >= mark.end_position && !extent.expected_boundaries_found[1] {
+            return Err(
+                missing_boundary_error(extent.end_position, fault, end).into_recovery_error(path)
+            );
+        }
+        let damage = marks.find_corruption(file, self.next_offset, &fault);
+        if let Some(damage) = damage.during(Operation::Read, path)? {
+            return Err(damage.into_recovery_error(path));
         }
         let is_torn = extent.end_position < mark.end_position
+            || marks
+                .torn_end_offset
+                .is_some_and(|end| end > self.next_offset)
             || has_nonzero_byte(file, extent.end_position, data_bytes)
                 .during(Operation::Read, path)?;
         if self.next_offset > base {
             self.stale_indexes.push(extent.indexes);
         }
         Ok(LastSegmentState::Active {
-            durable_position: mark.durable_position,
-            position: extent.end_position,
+            end: UnsealedEnd {
+                position: extent.end_position,
+                unplaced: marks.unplaced,
+                damaged_journal_sectors: match marks.format {
+                    MarkFormat::Journal {
+                        damaged_sectors, ..
+                    } => damaged_sectors,
+                    MarkFormat::Blocks => 0,
+                },
+            },
             torn: is_torn.then(|| to_torn_write(path, fault)),
         })
     }
 
-    /// Scans one segment up to the first corrupt or out-of-sequence batch.
+    /// Scans one segment up to the first corrupt or out-of-sequence batch, as if `unplaced` were in
+    /// their place.
     fn scan_intact_prefix<F: DiskFile>(
         &mut self,
         file: &F,
         path: &Path,
         base: Offset,
         limit: u64,
+        unplaced: &UnplacedBatches,
         awaited: &[BatchBoundary],
     ) -> Result<IntactPrefix, RecoveryError> {
         let limit = limit.min(file.len().during(Operation::Read, path)?);
@@ -367,27 +372,30 @@ impl<'a> RecoveryScan<'a> {
                 batch.clone_into(control);
             }
         };
-        let extent = match &mut ahead {
-            Some(ahead) if is_ahead => {
-                let next =
-                    |control: &mut _| ahead.next_batch(|header, batch| see(header, batch, control));
-                self.validate_and_index_batches(next, path, base, awaited)
-            }
-            _ => {
-                let window = mem::replace(&mut self.read_buffer, AlignedBuf::zeroed(0));
-                let scanner = BatchScanner::with_buffer(window, file, 0, limit, READ_BUFFER_BYTES);
-                let mut scanner = scanner.during(Operation::Read, path)?.with_mmap(maps);
-                let next = |control: &mut _| {
-                    Ok(scanner.next()?.map(|batch| {
-                        see(&batch.header, batch.bytes, control);
-                        batch.header
-                    }))
-                };
-                let extent = self.validate_and_index_batches(next, path, base, awaited);
-                self.read_buffer = scanner.into_buffer();
-                extent
-            }
+        // The prefetcher reads only the file, so the scanner takes over where the journal begins.
+        let prefetched_end = match (is_ahead, unplaced.groups.is_empty()) {
+            (false, _) => 0,
+            (true, false) => unplaced.placed_position,
+            (true, true) => u64::MAX,
         };
+        let window = mem::replace(&mut self.read_buffer, AlignedBuf::zeroed(0));
+        let scanner = BatchScanner::with_buffer(window, file, 0, limit, READ_BUFFER_BYTES);
+        let mut scanner = scanner.during(Operation::Read, path)?;
+        scanner.overlay(unplaced.clone(), limit);
+        let mut scanner = scanner.with_mmap(maps && unplaced.groups.is_empty());
+        let next = |control: &mut _| match &mut ahead {
+            Some(ahead) if scanner.position() < prefetched_end => {
+                let next = ahead.next_batch(|header, batch| see(header, batch, control))?;
+                scanner.seek(scanner.position() + next.map_or(0, |header| header.size as u64));
+                Ok(next)
+            }
+            _ => Ok(scanner.next()?.map(|batch| {
+                see(&batch.header, batch.bytes, control);
+                batch.header
+            })),
+        };
+        let extent = self.validate_and_index_batches(next, path, base, awaited);
+        self.read_buffer = scanner.into_buffer();
         self.prefetcher = ahead;
         extent
     }

@@ -3,6 +3,7 @@
 
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
+use crate::log::journal::read_unplaced_batches;
 use crate::log::scan::{BatchScanner, ScanError};
 use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_segment_name};
@@ -181,6 +182,7 @@ pub struct Dump {
 struct OpenDumpFile {
     path: PathBuf,
     scanner: BatchScanner<Box<LogFile>>,
+    has_read_journal: bool,
 }
 
 impl Iterator for Dump {
@@ -195,7 +197,11 @@ impl Iterator for Dump {
                     Ok(scanner) => {
                         let scanner =
                             scanner.with_mmap(self.remaining_files.len() >= UNSEALED_SEGMENTS_MAX);
-                        self.current_file = Some(OpenDumpFile { path, scanner });
+                        self.current_file = Some(OpenDumpFile {
+                            path,
+                            scanner,
+                            has_read_journal: false,
+                        });
                     }
                     Err(source) => return self.stop_with_error(DumpError::Io { path, source }),
                 }
@@ -242,9 +248,15 @@ impl Dump {
             Err(ScanError::Fault(fault)) => fault,
         };
         let may_be_active = self.remaining_files.len() < UNSEALED_SEGMENTS_MAX;
-        if may_be_active
-            && is_batch_header_zeroed(current.scanner.file(), position).map_err(io_error)?
-        {
+        if may_be_active && !current.has_read_journal {
+            // The newest batches may be only in the journal.
+            let journal = read_unplaced_batches(current.scanner.file(), None, position);
+            let (unplaced, capacity) = journal.unwrap_or((Default::default(), u64::MAX));
+            current.scanner.overlay(unplaced, capacity);
+            current.has_read_journal = true;
+            return self.next_batch();
+        }
+        if may_be_active && is_batch_header_zeroed(&current.scanner).map_err(io_error)? {
             return Ok(None);
         }
         Err(DumpError::Fault {
@@ -255,10 +267,14 @@ impl Dump {
     }
 }
 
-/// Returns whether the batch header at `position` is all zeros, which marks unused space.
-fn is_batch_header_zeroed(file: &LogFile, position: u64) -> io::Result<bool> {
+/// Returns whether the batch header at the scanner's position is all zeros, which marks unused
+/// space.
+fn is_batch_header_zeroed(scanner: &BatchScanner<Box<LogFile>>) -> io::Result<bool> {
     let mut header = [0; quorate_format::BATCH_HEADER_BYTES];
-    let count = file.read_at(&mut header, position)?;
+    let left = (scanner.end_position() - scanner.position()).min(header.len() as u64);
+    let count = scanner
+        .file()
+        .read_at(&mut header[..left as usize], scanner.position())?;
     Ok(count > 0 && header.iter().all(|&byte| byte == 0))
 }
 

@@ -9,18 +9,20 @@
 //! - The small files may be older or newer than the segments, by an election, a roll or a trim.
 //!
 //! A start must take all of that for damage, because on a voter's own disk it means that
-//! acknowledged records are lost. But all records from before the copy began are intact and precede
-//! the first zeros, so a recovery, which begins a new history, can keep them.
+//! acknowledged records are lost. But all records that were in their place when the copy began are
+//! intact and precede the first zeros, so a recovery, which begins a new history, can keep them.
+//! The writer places records within 200 ms of their commit.
 
 use crate::disk::file_disk::FileDisk;
-use crate::disk::{Disk, OpenMode};
+use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::RecoveryError;
 use crate::log::known_end::END_CHECKPOINT_FILE_NAME;
 use crate::log::log_start::LOG_START_FILE_NAME;
-use crate::log::marks::log_identity_in_recovery_marks;
+use crate::log::marks::{log_identity_in_recovery_marks, read_recovery_marks};
 use crate::log::state_file::EPOCH_CHECKPOINT_FILE_NAME;
-use crate::recovery::found::{InspectedLog, LastSegmentState};
+use crate::recovery::found::{InspectedLog, LastSegmentState, UnsealedEnd};
 use crate::recovery::inspect::segment_base_offsets;
+use crate::recovery::resume::place_and_flush;
 use crate::segment::{SegmentFile, segment_path};
 use crate::tools::recover::{Survivor, Tolerance, read_survivor};
 use crate::tools::salvage::FileHidingDisk;
@@ -89,13 +91,16 @@ pub(super) fn read_live_copy(
 /// Fails if the active segment cannot be read or truncated.
 pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     let bases = segment_base_offsets(&FileDisk.list(dir)?).into_iter();
-    let last = segment_path(dir, bases.max().unwrap_or_default(), SegmentFile::Log);
-    // Without marks, the copy is of a closed log or has lost its end. Recovery tells which.
-    if !last.exists()
-        || log_identity_in_recovery_marks(&FileDisk.open(&last, OpenMode::ReadDirect)?)?.is_none()
-    {
+    let base = bases.max().unwrap_or_default();
+    let last = segment_path(dir, base, SegmentFile::Log);
+    if !last.exists() {
         return Ok(());
     }
+    let active = FileDisk.open(&last, OpenMode::ReadDirect)?;
+    // Without marks, the copy is of a closed log or has lost its end. Recovery tells which.
+    let Some(identity) = log_identity_in_recovery_marks(&active)? else {
+        return Ok(());
+    };
     // This optional file may have been copied after the segment.
     let _ = fs::remove_file(dir.join(END_CHECKPOINT_FILE_NAME));
     let Err(RecoveryError::Corrupt {
@@ -105,8 +110,18 @@ pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     else {
         return Ok(());
     };
-    let file = File::options().read(true).write(true).open(&segment)?;
-    if segment == last && is_batch_partly_unwritten(&file, position)? {
+    if segment == last && is_batch_partly_unwritten(&File::open(&last)?, position)? {
+        let marks = read_recovery_marks(&active, identity, base)?;
+        let file = FileDisk.open(&last, OpenMode::Direct)?;
+        // The truncation removes the journal, which may have some of the batches that stay.
+        if let Some(marks) = marks {
+            let end = UnsealedEnd {
+                position,
+                unplaced: marks.unplaced,
+                damaged_journal_sectors: 0,
+            };
+            place_and_flush(&file, &last, &end).map_err(io::Error::other)?;
+        }
         file.set_len(position)?;
         file.sync_all()?;
     }

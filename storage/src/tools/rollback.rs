@@ -3,11 +3,11 @@
 //! Nothing inside a log's directory can show that, so the caller keeps a position elsewhere.
 
 use crate::disk::file_disk::FileDisk;
-use crate::disk::{Disk, DiskFile, OpenMode, read_full};
-use crate::log::marks::{RecoveryMarks, log_identity_in_recovery_marks, read_recovery_marks};
+use crate::disk::{Disk, OpenMode, read_full};
+use crate::log::marks::{log_identity_in_recovery_marks, read_recovery_marks};
 use crate::log::state_file::read_quorum_state;
 use crate::recovery::inspect::segment_base_offsets;
-use crate::segment::{SegmentFile, SegmentLayout, segment_path};
+use crate::segment::{SegmentFile, segment_path};
 use quorate_format::batches;
 use quorate_raft::Offset;
 use std::path::Path;
@@ -46,14 +46,18 @@ fn end_of_active_segment(dir: &Path) -> Option<Offset> {
         .max()?;
     let path = segment_path(dir, base, SegmentFile::Log);
     let file = FileDisk.open(&path, OpenMode::Read).ok()?;
-    let layout = SegmentLayout::from_file_length(file.len().ok()?)?;
-    let identity = log_identity_in_recovery_marks(&file).ok()?;
-    let RecoveryMarks::Of(mark, _) = read_recovery_marks(&file, layout, identity, base).ok()?
-    else {
-        return None;
-    };
+    let identity = log_identity_in_recovery_marks(&file).ok()??;
+    let marks = read_recovery_marks(&file, identity, base).ok()??;
+    let mark = &marks.newest;
+    // Damage to later journal entries is for recovery to report.
+    if marks.acknowledged_end_max()? > mark.end_offset {
+        return marks.acknowledged_end_max();
+    }
     let mut last_writes = vec![0; mark.end_position.checked_sub(mark.durable_position)? as usize];
     read_full(&file, &mut last_writes, mark.durable_position).ok()?;
+    marks
+        .unplaced
+        .copy_into(&mut last_writes, mark.durable_position);
     let last_batch = batches(&last_writes).map_while(Result::ok).last();
     // The mark of a segment without writes has no offsets.
     let durable = mark.durable_offset.max(base);

@@ -70,6 +70,7 @@ pub struct Driver<D: Disk> {
     pub index: SegmentIndex,
     pub opened: Opened,
     pub in_flight: Vec<Io<D>>,
+    depth: usize,
 }
 
 /// The log state found by recovery.
@@ -107,10 +108,24 @@ pub fn open<D: Disk>(disk: &D, config: LogConfig) -> Result<Driver<D>, RecoveryE
             report,
         },
         in_flight: Vec::new(),
+        depth: 1,
     })
 }
 
 impl<D: Disk> Driver<D> {
+    pub fn set_journal_depth(&mut self, depth: usize) {
+        self.depth = depth;
+        self.writer.set_journal_depth(depth);
+    }
+
+    /// Puts all batches in their place and records that, as a node does when it has been idle.
+    pub fn settle(&mut self) {
+        self.run_until_idle().unwrap();
+        self.writer.settle();
+        self.run_until_idle().unwrap();
+        assert!(!self.writer.has_unsettled_batches());
+    }
+
     /// Moves all I/O that the writer has ready into `in_flight`, without executing it.
     pub fn start(&mut self) {
         while let Some(io) = self.writer.poll() {
@@ -122,8 +137,10 @@ impl<D: Disk> Driver<D> {
             .iter()
             .filter(|io| may_overlap_group(io))
             .count();
+        let is_upkeep = |io: &&Io<D>| matches!(io, Io::Group(io) if io.batch_bytes() == 0);
+        let upkeep = self.in_flight.iter().filter(is_upkeep).count();
         assert!(
-            beside <= 1 && self.in_flight.len() <= beside + 1,
+            beside <= 1 && upkeep <= 2 && self.in_flight.len() <= beside + upkeep + self.depth,
             "too much in flight"
         );
     }

@@ -1,9 +1,9 @@
 //! Corrupts a log's files at many positions and checks how recovery handles each case.
 
-use super::disk::{Mistake, TestDisk};
+use super::disk::{JOURNAL_MAGIC, TestDisk};
 use super::host::start;
 use super::model::{Model, end_of, rng};
-use super::script::{Script, run, small};
+use super::script::{Ran, Script, run, small};
 use crate::common::{all_files, dir};
 use fastrand::Rng;
 use std::collections::BTreeMap;
@@ -62,8 +62,8 @@ pub struct Log {
 }
 
 /// Builds the test logs. Each workload ends once with a kill after everything is flushed, and once
-/// with a clean shutdown.
-pub fn logs(mistake: Option<Mistake>) -> Vec<Log> {
+/// with a clean shutdown. One more is killed both before and after its journal is emptied.
+pub fn logs() -> Vec<Log> {
     let mut logs = Vec::new();
     for script in [Script::rolls(1), Script::equal_sizes(1, 700)] {
         for is_closed in [false, true] {
@@ -72,13 +72,22 @@ pub fn logs(mistake: Option<Mistake>) -> Vec<Log> {
             } else {
                 script.with_final_flush()
             };
-            let ran = run(&script, mistake, None).unwrap();
+            let ran = run(&script, None, None).unwrap();
             logs.push(Log {
                 is_closed,
                 disk: ran.disk,
                 model: ran.model,
             });
         }
+    }
+    let overlapping = Script::overlapping(1, 9);
+    for script in [overlapping.with_final_placement(), overlapping] {
+        let Ran { disk, model } = run(&script, None, None).unwrap();
+        logs.push(Log {
+            is_closed: false,
+            disk,
+            model,
+        });
     }
     logs
 }
@@ -126,6 +135,16 @@ impl Damage {
                 disk.sim
                     .edit(path, |bytes| bytes.copy_within(from..from + 4096, to));
             }
+        }
+    }
+
+    /// Returns the position of the first byte that is damaged.
+    fn position(self) -> usize {
+        match self {
+            Self::Bit { position, .. }
+            | Self::Unreadable { position }
+            | Self::ZeroedSector { position }
+            | Self::CopiedBlock { to: position, .. } => position,
         }
     }
 
@@ -181,8 +200,13 @@ pub fn damage_all(logs: &[Log], step: usize, table: &mut Table) -> Vec<String> {
         let is_log = |(path, _): &&(PathBuf, usize)| path.extension().is_some_and(|e| e == "log");
         let last_log = files.iter().rfind(is_log).unwrap().0.clone();
         for (path, len) in &files {
-            let kind = kind(path, &last_log);
+            let content = log.disk.sim.content(path).unwrap();
             for damage in Damage::all(*len, step, &mut rng) {
+                let sector = &content[damage.position() / 512 * 512..];
+                let kind = match kind(path, &last_log) {
+                    "last segment" if sector.starts_with(JOURNAL_MAGIC) => "journal",
+                    kind => kind,
+                };
                 let image = log.disk.duplicate();
                 damage.befall(&image, path);
                 let outcome = outcome(&image, &log.model);
@@ -207,8 +231,9 @@ impl Log {
     fn may_be(&self, outcome: Outcome, kind: &str, damage: Damage) -> bool {
         match outcome {
             Outcome::Refused | Outcome::RefusedOnRead | Outcome::Harmless => true,
-            // A sector that reverts to its previous contents looks like a torn write. This may only
-            // affect the newest write group and the one being flushed when it started.
+            // A sector of a large group that reverts to zeros looks like a torn write. This may
+            // only affect the newest write group and those in flight when it started. In the
+            // journal, zeros and misplaced blocks are always noticed.
             Outcome::CutAt(end) => {
                 !self.is_closed
                     && kind == "last segment"
@@ -225,7 +250,7 @@ impl Log {
 
 pub fn check_damage(step: usize) {
     let mut table = Table::new();
-    let silent = damage_all(&logs(None), step, &mut table);
+    let silent = damage_all(&logs(), step, &mut table);
     for ((is_closed, kind, damage), outcomes) in &table {
         let log = if *is_closed { "closed" } else { "killed" };
         println!("{log:6} {kind:13} {damage:16} {outcomes:?}");
@@ -239,5 +264,11 @@ pub fn check_damage(step: usize) {
         assert!(count(false, damage, "Refused") >= 10, "{damage}");
         assert!(count(true, damage, "RefusedOnRead") >= 10, "{damage}");
     }
-    assert!(table[&(false, "last segment", "zeroed sector")]["cut"] > 0);
+    for damage in ["flipped bit", "zeroed sector", "copied block"] {
+        let outcomes = &table[&(false, "journal", damage)];
+        assert!(
+            outcomes["Refused"] > 0 && outcomes["Harmless"] > 0,
+            "{damage}"
+        );
+    }
 }

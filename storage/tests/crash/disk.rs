@@ -2,10 +2,13 @@
 //! tests detect them.
 
 use quorate_storage::sim_disk::{SimDisk, SimFile};
-use quorate_storage::{BLOCK_BYTES, Disk, DiskFile, OpenMode};
+use quorate_storage::{BLOCK_BYTES, BlockWrite, Disk, DiskFile, OpenMode};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+
+/// The bytes with which each sector of a journal begins.
+pub const JOURNAL_MAGIC: &[u8] = b"QRJ1";
 
 /// A deliberate bug in the storage code or its I/O driver that the crash tests must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,9 +31,12 @@ pub enum Mistake {
     FlushOvertakesWrite,
     /// A write group skips its own fsync if it overlapped with the previous group's.
     EarlierFlushCounts,
-    /// The recovery metadata of write n erases that of write n - 2, as if a segment had two blocks
-    /// for it instead of four.
-    MarksHaveTwoSlots,
+    /// A write group counts as durable as soon as a later one is.
+    AcknowledgedOutOfOrder,
+    /// An entry also overwrites the journal block before it, as if the ring had already wrapped.
+    JournalReusedEarly,
+    /// A placement is not flushed, so the journal is reused or cut off before its data is durable.
+    PlacementIsNotFlushed,
     /// A write's recovery metadata declares the previous write durable while it is still being
     /// flushed.
     MarkVouchesTooEarly,
@@ -168,6 +174,12 @@ impl Disk for TestDisk {
 }
 
 impl TestFile {
+    /// Makes only `write` durable, as `RWF_DSYNC` may.
+    pub fn sync_write(&self, write: &BlockWrite) -> io::Result<()> {
+        let start = write.position as usize;
+        self.file.sync_range(start..start + write.blocks.len())
+    }
+
     /// Returns whether the injected bug currently suppresses flushes of this file.
     fn is_not_flushed(&self) -> bool {
         self.disk.has(Mistake::RecoveryDoesNotFlush)
@@ -184,7 +196,7 @@ impl TestFile {
         let (blocks, _) = out.as_chunks_mut::<BLOCK_BYTES>();
         let (old_blocks, _) = old[pos as usize..].as_chunks::<BLOCK_BYTES>();
         for (block, old) in blocks.iter_mut().zip(old_blocks) {
-            if block.iter().all(|byte| *byte == 0) && !old.starts_with(b"QRTMARK") {
+            if block.iter().all(|byte| *byte == 0) && !old.starts_with(JOURNAL_MAGIC) {
                 block.copy_from_slice(old);
             }
         }
@@ -194,7 +206,7 @@ impl TestFile {
     /// Zeroes every block of recovery metadata in `buf`, to implement `Mistake::MarksAreIgnored`.
     fn blank_marks(&self, buf: &mut [u8]) {
         for block in buf.as_chunks_mut::<BLOCK_BYTES>().0 {
-            if block.starts_with(b"QRTMARK") {
+            if block.starts_with(JOURNAL_MAGIC) {
                 block.fill(0);
             }
         }

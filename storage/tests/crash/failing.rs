@@ -11,12 +11,13 @@ use quorate_storage::sim_disk::{FlushFault, WriteFault};
 use std::io::ErrorKind;
 
 /// Returns the workloads into which I/O errors are injected.
-fn scripts() -> [Script; 3] {
+fn scripts() -> [Script; 4] {
     let seed = super::workloads::seed();
     [
         Script::rolls(seed),
         Script::overtaken(seed),
         Script::equal_sizes(seed, 1024),
+        Script::overlapping(seed, 9),
     ]
 }
 

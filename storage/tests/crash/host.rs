@@ -1,20 +1,23 @@
 //! An I/O driver that executes the log's I/O one step at a time, in random order.
 //!
-//! A write group's data and mark are written in either order. Then the group is flushed, and
-//! finally its completion is reported to the writer. Background jobs are interleaved with these
-//! steps. Several tasks can be in flight, and a delayed completion simulates a stalled disk.
+//! The writes of a request run in either order. Then they are flushed, with the whole file or
+//! alone, and finally the completion is reported to the writer. Requests overtake each other at
+//! every step, and background jobs are interleaved. A delayed completion simulates a stalled disk.
 
 use super::disk::{Mistake, TestDisk};
 use super::model::Violation;
 use crate::common::dir;
 use fastrand::Rng;
-use quorate_format::{LogIdentity, Mark, batches};
-use quorate_raft::{ElectionState, NodeId, Offset};
+use quorate_format::{
+    EntryBody, WholeEntry, batches, journal_blocks_in_stamps, stamp_empty_blocks,
+};
+use quorate_raft::{ElectionState, NodeId};
 use quorate_storage::{
-    DerivedState, Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter,
-    OpenedLog, ProducerLimits, SegmentIndex, StorageError, ZeroFillPolicy, open_log,
+    BlockWrite, DerivedState, Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent,
+    LogWriter, OpenedLog, ProducerLimits, SegmentIndex, StorageError, ZeroFillPolicy, open_log,
     open_quorum_state,
 };
+use std::collections::VecDeque;
 use std::io;
 
 /// The configured voters.
@@ -30,9 +33,14 @@ pub struct Host {
     pub epochs: Vec<(i32, i64)>,
     pub log_end: i64,
     tasks: Vec<Task>,
-    /// The file position and data of the previous write group.
+    /// The durable end offset at the time the newest flushed write group was started.
+    pub before_newest: i64,
+    /// The most write groups that were in flight together.
+    pub depth_reached: usize,
+    /// The size of each unreported write group, and the durable end offset when it was started.
+    started_groups: VecDeque<(u64, i64)>,
+    /// The file position and data of the previous write in place.
     last_data: Option<(u64, Vec<u8>)>,
-    last_mark: Option<Mark>,
 }
 
 enum Task {
@@ -45,10 +53,8 @@ enum Task {
 struct GroupTask {
     io: GroupIo<TestDisk>,
     is_data_written: bool,
-    is_mark_written: bool,
-    /// Whether the writer has been notified that the group is written and its flush submitted.
-    is_flush_submitted: bool,
-    /// Whether the previous write group was still in flight when this one started.
+    is_entry_written: bool,
+    /// Whether another request was still in flight when this one started.
     is_overlapped: bool,
     flushed: Option<io::Result<()>>,
 }
@@ -85,39 +91,55 @@ fn start_log(disk: &TestDisk, config: &LogConfig) -> Result<Host, Violation> {
         log_end: log_end.0,
         tasks: Vec::new(),
         last_data: None,
-        last_mark: None,
+        before_newest: 0,
+        depth_reached: 0,
+        started_groups: VecDeque::new(),
     })
 }
 
 impl Host {
     fn poll(&mut self) {
         while let Some(io) = self.writer.poll() {
-            self.tasks.push(match io {
-                Io::Group(io) => Task::Group(GroupTask {
-                    io,
-                    is_data_written: false,
-                    is_mark_written: false,
-                    is_flush_submitted: false,
-                    is_overlapped: self.has_group(),
-                    flushed: None,
-                }),
+            let task = match io {
+                Io::Group(io) => {
+                    if io.batch_bytes() > 0 {
+                        let durable = self.writer.flushed_end().0;
+                        self.started_groups
+                            .push_back((io.batch_bytes() as u64, durable));
+                        self.depth_reached = self.depth_reached.max(self.started_groups.len());
+                    }
+                    Task::Group(GroupTask {
+                        is_data_written: io.data.is_none(),
+                        is_entry_written: io.entry.is_none(),
+                        is_overlapped: self.groups().next().is_some(),
+                        flushed: None,
+                        io,
+                    })
+                }
                 Io::Job(job) => Task::Job(job),
-            });
+            };
+            self.tasks.push(task);
         }
         self.writer.fill_next_group();
         assert!(self.tasks.len() < 16, "too much under way");
     }
 
-    /// Returns whether a write group is in flight.
-    pub fn has_group(&self) -> bool {
-        self.tasks.iter().any(|task| matches!(task, Task::Group(_)))
+    fn groups(&self) -> impl Iterator<Item = &GroupTask> {
+        self.tasks.iter().filter_map(|task| match task {
+            Task::Group(group) => Some(group),
+            Task::Job(_) | Task::Done(..) => None,
+        })
+    }
+
+    fn has(&self, mistake: Mistake) -> bool {
+        self.disk.mistake == Some(mistake)
     }
 
     /// Returns whether a truncation job is in flight.
     pub fn is_truncating(&self) -> bool {
         self.tasks.iter().any(|task| match task {
-            Task::Job(job) => job.name() == "truncate",
-            Task::Done(_, name) => *name == "truncate",
+            Task::Job(job) => job.name().starts_with("truncate"),
+            Task::Done(_, name) => name.starts_with("truncate"),
             Task::Group(_) => false,
         })
     }
@@ -135,6 +157,9 @@ impl Host {
             self.writer
                 .set_zero_fill_policy(choices[self.writer.stats().groups as usize % 3]);
         }
+        if rng.usize(..100) < 2 {
+            self.writer.settle();
+        }
         self.poll();
         if self.tasks.is_empty() {
             return None;
@@ -144,22 +169,29 @@ impl Host {
     }
 
     fn step_of(&mut self, index: usize, rng: &mut Rng) -> Result<Option<LogEvent>, StorageError> {
-        // Write groups are flushed and completed in submission order.
-        let is_group = |task: &Task| matches!(task, Task::Group(_));
-        let first_group = self.tasks.iter().position(is_group);
         match self.tasks.remove(index) {
             Task::Group(mut group) if group.flushed.is_none() => {
-                if group.is_data_written && group.is_mark_written && first_group != Some(index) {
-                    self.tasks.insert(index, Task::Group(group));
-                    return Ok(None);
+                self.advance(&mut group, rng);
+                // A failure must be reported before any later success.
+                if let Some(Err(error)) = group.flushed {
+                    return self.writer.on_group_done(group.io, Err(error));
                 }
-                if group.is_data_written && group.is_mark_written && !group.is_flush_submitted {
-                    group.is_flush_submitted = true;
-                    self.writer.on_group_written();
-                } else {
-                    self.advance(&mut group, rng);
+                if group.flushed.is_some() && self.has(Mistake::AcknowledgedOutOfOrder) {
+                    for task in &mut self.tasks[..index] {
+                        if let Task::Group(earlier) = task
+                            && earlier.io.batch_bytes() > 0
+                        {
+                            earlier.flushed = Some(Ok(()));
+                        }
+                    }
                 }
                 self.tasks.insert(index, Task::Group(group));
+                if self
+                    .groups()
+                    .all(|group| group.is_data_written && group.is_entry_written)
+                {
+                    self.writer.on_group_written();
+                }
                 Ok(None)
             }
             Task::Group(group) => {
@@ -183,80 +215,77 @@ impl Host {
         if let Some(event) = &event {
             self.index.on_event(event);
         }
+        if let Some(LogEvent::Flushed(flushed)) = &event {
+            let mut bytes = flushed.located.end_position - flushed.located.position;
+            while bytes > 0 {
+                let (size, durable) = self.started_groups.pop_front().expect("a started group");
+                (bytes, self.before_newest) = (bytes - size, durable);
+            }
+        }
         event
     }
 
-    /// Performs a write group's next write, or its flush. As in the io_uring driver, short and
+    /// Performs a request's next write, or its flush. As in the io_uring driver, short and
     /// interrupted writes are retried, and other errors are fatal.
     fn advance(&mut self, group: &mut GroupTask, rng: &mut Rng) {
         let io = &group.io;
-        let is_early = self.disk.mistake == Some(Mistake::FlushOvertakesWrite);
-        let writes_data =
-            !group.is_data_written && (group.is_mark_written || rng.usize(..100) < 50);
-        if is_early && group.is_mark_written && !group.is_data_written {
-            let flushed = io.file.sync_data();
-            group.flushed = Some(flushed.and_then(|()| self.write_data(io)));
-            return;
-        }
-        if writes_data && !is_early {
-            match self.write_data(io) {
-                Ok(()) => group.is_data_written = true,
-                Err(error) => group.flushed = Some(Err(error)),
-            }
-        } else if !group.is_mark_written {
-            match self.write_mark(io) {
-                Ok(()) => group.is_mark_written = true,
-                Err(error) => group.flushed = Some(Err(error)),
-            }
-        } else if group.is_overlapped && self.disk.mistake == Some(Mistake::EarlierFlushCounts) {
-            group.flushed = Some(Ok(()));
-        } else {
+        let is_placement = io.entry.is_none();
+        let written = if self.has(Mistake::FlushOvertakesWrite) {
             group.flushed = Some(io.file.sync_data());
+            self.write_data(io).and_then(|()| self.write_entry(io))
+        } else if !group.is_data_written && (group.is_entry_written || rng.bool()) {
+            group.is_data_written = true;
+            self.write_data(io)
+        } else if !group.is_entry_written {
+            group.is_entry_written = true;
+            self.write_entry(io)
+        } else {
+            let is_skipped = group.is_overlapped && self.has(Mistake::EarlierFlushCounts)
+                || is_placement && self.has(Mistake::PlacementIsNotFlushed);
+            group.flushed = Some(match rng.bool() {
+                _ if is_skipped => Ok(()),
+                true => io.file.sync_data(),
+                false => io.writes().try_for_each(|write| io.file.sync_write(write)),
+            });
+            Ok(())
+        };
+        if written.is_err() {
+            group.flushed = Some(written);
         }
     }
 
-    fn write_mark(&mut self, io: &GroupIo<TestDisk>) -> io::Result<()> {
-        let file = &*io.file;
-        let at = io.mark_position;
-        match self.disk.mistake {
-            Some(Mistake::MarksHaveTwoSlots) => {
-                let slots = file.len()? - 4 * 4096;
-                let other = slots + (at - slots + 2 * 4096) % (4 * 4096);
-                write_whole(file, &[0; 4096], other)?;
-            }
-            Some(Mistake::MarkVouchesTooEarly) => {
-                return write_whole(file, &self.vouching(&io.mark), at);
-            }
-            _ => {}
+    fn write_entry(&mut self, io: &GroupIo<TestDisk>) -> io::Result<()> {
+        let Some(entry) = &io.entry else {
+            return Ok(());
+        };
+        if self.has(Mistake::MarkVouchesTooEarly) && io.data.is_none() {
+            return write_whole(&*io.file, &vouching(entry, io.file.len()?), entry.position);
         }
-        write_whole(file, &io.mark, at)
-    }
-
-    /// Returns a copy of the recovery metadata in `block`, altered to claim that all earlier writes
-    /// are durable.
-    fn vouching(&mut self, block: &[u8]) -> Vec<u8> {
-        let identity = LogIdentity(block[16..32].try_into().unwrap());
-        let base = i64::from_be_bytes(block[32..40].try_into().unwrap());
-        let mut mark = Mark::decode(block, identity, Offset(base)).expect("a whole mark");
-        if let Some(last) = self.last_mark.replace(mark.clone())
-            && mark.durable_position < mark.start_position
-        {
-            mark.durable_position = mark.start_position;
-            (mark.durable_offset, mark.durable_epoch) = (last.end_offset, last.end_epoch);
+        if self.has(Mistake::JournalReusedEarly) {
+            let blocks = journal_blocks(entry, io.file.len()?);
+            let start = io.file.len()? - blocks * 4096;
+            if let Some(before) = ((entry.position - start) / 4096).checked_sub(1) {
+                let mut unused = [0; 4096];
+                stamp_empty_blocks(blocks, before, &mut unused);
+                write_whole(&*io.file, &unused, entry.position - 4096)?;
+            }
         }
-        let mut block = vec![0; block.len()];
-        mark.encode(identity, &mut block);
-        block
+        write_whole(&*io.file, &entry.blocks, entry.position)
     }
 
     fn write_data(&mut self, io: &GroupIo<TestDisk>) -> io::Result<()> {
-        write_whole(&*io.file, &io.data, io.data_position)?;
-        if self.disk.mistake == Some(Mistake::TailIsWrittenTwice) {
-            let before = self.last_data.replace((io.data_position, io.data.to_vec()));
-            if let Some((position, data)) = before
-                && position + data.len() as u64 == io.data_position + 4096
+        let Some(data) = &io.data else {
+            return Ok(());
+        };
+        write_whole(&*io.file, &data.blocks, data.position)?;
+        if self.has(Mistake::TailIsWrittenTwice) {
+            let before = self
+                .last_data
+                .replace((data.position, data.blocks.to_vec()));
+            if let Some((position, blocks)) = before
+                && position + blocks.len() as u64 == data.position + 4096
             {
-                write_whole(&*io.file, &data, position)?;
+                write_whole(&*io.file, &blocks, position)?;
             }
         }
         Ok(())
@@ -299,6 +328,34 @@ impl Host {
         }
         Ok(out)
     }
+}
+
+/// Returns the size of the journal for which `entry` was encoded.
+fn journal_blocks(entry: &BlockWrite, file_bytes: u64) -> u64 {
+    let mut end_of_file = entry.blocks.to_vec();
+    end_of_file.resize((file_bytes - entry.position) as usize, 0);
+    journal_blocks_in_stamps(&end_of_file).expect("a stamped entry")
+}
+
+/// Returns a copy of a small group's entry, altered to claim that all earlier groups are durable.
+fn vouching(write: &BlockWrite, file_bytes: u64) -> Vec<u8> {
+    let whole = WholeEntry::decode(&write.blocks).expect("a whole entry");
+    let mut entry = whole.entry.clone();
+    if entry.mark.durable_position < entry.mark.start_position {
+        entry.mark.durable_position = entry.mark.start_position;
+        entry.mark.durable_offset = entry.start_offset;
+        entry.mark.durable_epoch = entry.mark.end_epoch;
+    }
+    let batches = whole.batches().expect("a small group");
+    let mut blocks = write.blocks.to_vec();
+    let ring = journal_blocks(write, file_bytes);
+    entry.encode(
+        whole.identity,
+        ring,
+        EntryBody::Batches(&batches),
+        &mut blocks,
+    );
+    blocks
 }
 
 fn write_whole(file: &impl DiskFile, buf: &[u8], position: u64) -> io::Result<()> {

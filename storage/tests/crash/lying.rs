@@ -3,10 +3,10 @@
 //! Each fault must be harmless, or be detected by recovery or by a read. The only exceptions are
 //! those in docs/log.md, which cannot be distinguished from a write torn by a crash.
 
-use super::damage::{Outcome, Table, check_damage, damage_all, logs, outcome};
+use super::damage::{Log, Outcome, Table, check_damage, damage_all, logs, outcome};
 use super::disk::{Mistake, TestDisk};
 use super::model::rng;
-use super::script::{Script, run, run_on};
+use super::script::{Ran, Script, run, run_on};
 use crate::common::{all_files, dir};
 use quorate_storage::sim_disk::{FlushFault, WriteFault};
 
@@ -17,9 +17,17 @@ fn corruption_is_detected_or_loses_at_most_the_last_write_group() {
 
 #[test]
 fn injected_bug_that_ignores_recovery_marks_is_detected() {
-    let mut logs = logs(Some(Mistake::MarksAreIgnored));
-    logs.retain(|log| !log.is_closed);
-    let silent = damage_all(&logs, 311, &mut Table::new());
+    // The batches must be in their place, so that only the damage loses them.
+    let script = Script::equal_sizes(1, 700).with_final_placement();
+    let Ran { mut disk, model } = run(&script, None, None).unwrap();
+    disk.mistake = Some(Mistake::MarksAreIgnored);
+    assert_eq!(outcome(&disk.duplicate(), &model), Outcome::Harmless);
+    let logs = [Log {
+        is_closed: false,
+        disk,
+        model,
+    }];
+    let silent = damage_all(&logs, 53, &mut Table::new());
     let cuts = silent.iter().filter(|text| text.contains("CutAt"));
     assert!(cuts.count() > 10, "{}", silent.join("\n"));
 }
@@ -27,7 +35,7 @@ fn injected_bug_that_ignores_recovery_marks_is_detected() {
 /// Overwrites one segment with another, so that the file name and all checksums remain valid.
 #[test]
 fn recovery_refuses_a_segment_overwritten_with_another_segment() {
-    for log in logs(None) {
+    for log in logs() {
         let files = all_files(&log.disk.sim, &dir());
         let segments: Vec<_> = files
             .iter()
@@ -76,11 +84,12 @@ fn check_silent_fault(script: &Script, what: &str, arm: impl Fn(&TestDisk)) {
 
 /// Returns workloads without restarts, because a restart could make the model forget flushed
 /// records.
-fn scripts() -> [Script; 2] {
+fn scripts() -> [Script; 3] {
     let seed = super::workloads::seed();
     [
         Script::overtaken(seed).with_final_flush(),
         Script::rolls(seed).without_starts().with_final_flush(),
+        Script::overlapping(seed, 9).without_starts(),
     ]
 }
 

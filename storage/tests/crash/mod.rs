@@ -22,8 +22,10 @@ mod model;
 mod script;
 mod workloads;
 
+use crate::common::{all_files, dir};
 use disk::Mistake;
 use images::{Budget, Tally, explore};
+use script::Script;
 use workloads::{check_lost_ends, explore_all, scripts};
 
 /// Conformance 295. After a crash, recovery finds every flushed batch and never brings back a
@@ -32,6 +34,22 @@ use workloads::{check_lost_ends, explore_all, scripts};
 fn crash_after_any_operation_keeps_flushed_records_and_revives_no_truncated_ones() {
     let tally = explore_all(&scripts(2), &Budget::SAMPLE);
     assert!(tally.images + tally.of_recovery > 1000, "{tally:?}");
+}
+
+#[test]
+fn journal_workloads_keep_several_groups_in_flight_and_continue_a_segment_on_a_full_disk() {
+    let ran = script::run(&Script::overlapping(0, 9), None, None).unwrap();
+    assert!(ran.model.depth_reached >= 3, "{}", ran.model.depth_reached);
+    let ran = script::run(&Script::full_disk(0), None, None).unwrap();
+    let files = all_files(&ran.disk.sim, &dir());
+    assert_eq!(
+        files
+            .iter()
+            .filter(|(name, _)| name.ends_with(".log"))
+            .count(),
+        1
+    );
+    assert!(ran.model.waiting.is_empty() && ran.model.min_log_end > 5);
 }
 
 #[test]
@@ -84,8 +102,18 @@ fn injected_bug_that_treats_a_write_as_covered_by_an_earlier_flush_is_detected()
 }
 
 #[test]
-fn injected_bug_that_overwrites_the_last_durable_recovery_mark_is_detected() {
-    is_found(Mistake::MarksHaveTwoSlots);
+fn injected_bug_that_acknowledges_groups_out_of_order_is_detected() {
+    is_found(Mistake::AcknowledgedOutOfOrder);
+}
+
+#[test]
+fn injected_bug_that_reuses_a_journal_block_too_early_is_detected() {
+    is_found(Mistake::JournalReusedEarly);
+}
+
+#[test]
+fn injected_bug_that_skips_the_flush_of_a_placement_is_detected() {
+    is_found(Mistake::PlacementIsNotFlushed);
 }
 
 #[test]

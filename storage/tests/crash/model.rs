@@ -23,9 +23,8 @@ pub struct Model {
     pub min_log_end: i64,
     /// The durable end offset at the time the newest flushed write group was started.
     pub before_newest: i64,
-    /// Whether the next write group started before the latest one finished flushing.
-    pub is_overlapped: bool,
-    before_last: i64,
+    /// The most write groups that were in flight together.
+    pub depth_reached: usize,
     /// The end offset and generation of each truncation that was requested but has not completed.
     pub waiting: Vec<(i64, u64)>,
     pub generation: u64,
@@ -78,16 +77,7 @@ impl Model {
 
     pub fn on_event(&mut self, event: &LogEvent) {
         match event {
-            LogEvent::Flushed(flushed) => {
-                let start = flushed.located.base_offset.0;
-                self.before_newest = if self.is_overlapped {
-                    self.before_last
-                } else {
-                    start
-                };
-                self.before_last = start;
-                self.raise(flushed.end_offset.0);
-            }
+            LogEvent::Flushed(flushed) => self.raise(flushed.end_offset.0),
             LogEvent::Truncated {
                 generation,
                 end_offset,

@@ -7,7 +7,9 @@ use super::model::{Model, Violation, end_of, rng};
 use crate::common::{batch, config, dir, log_path};
 use fastrand::Rng;
 use quorate_raft::{ElectionState, Epoch, Generation, Offset, ReplicaKey};
-use quorate_storage::{LogConfig, LogEvent, StorageError, write_quorum_state};
+use quorate_storage::{
+    Disk, JOURNAL_DEPTH_MAX, LogConfig, LogEvent, StorageError, write_quorum_state,
+};
 
 /// One step of a workload.
 #[derive(Clone, Copy, Debug)]
@@ -33,10 +35,17 @@ pub enum Step {
     Restart,
     /// Executes all pending I/O, then records the log end on disk with `LogWriter::note_end`.
     Note,
+    /// Executes all pending I/O, and puts all batches in their place with `LogWriter::settle`.
+    Place,
+    /// Lets this many small groups be in flight, also after a restart.
+    Depth(usize),
+    /// Removes the spare and leaves no room for another, so that the active segment is continued.
+    FillDisk,
 }
 
 use Step::{
-    Advance, Append, Close, Kill, Note, Restart, Settle, TruncateBack, TruncateToSegment, Vote,
+    Advance, Append, Close, Depth, FillDisk, Kill, Note, Place, Restart, Settle, TruncateBack,
+    TruncateToSegment, Vote,
 };
 
 /// A named sequence of workload steps, with the seed for its random choices.
@@ -45,6 +54,8 @@ pub struct Script {
     pub name: String,
     pub seed: u64,
     pub steps: Vec<Step>,
+    /// The configuration for the workload. Checks after a crash use [`small`].
+    pub config: LogConfig,
 }
 
 /// Returns a configuration with small segments, so that they roll often, and small write groups, so
@@ -76,7 +87,51 @@ impl Script {
             name: format!("{name}, seed {seed:#x}"),
             seed,
             steps,
+            config: small(),
         }
+    }
+
+    fn with_journal_blocks(mut self, blocks: u64) -> Self {
+        self.name += &format!(", {blocks} journal blocks");
+        self.config.journal_bytes = Some(blocks * 4096);
+        self
+    }
+
+    /// Creates a workload with four groups in flight, whose entries wrap around the journal several
+    /// times in each segment. Some take two blocks, and some groups are large.
+    pub fn overlapping(seed: u64, journal_blocks: u64) -> Self {
+        let mut steps = vec![Depth(4), next(300), Settle];
+        for round in 0..40 {
+            let size = [300, 700, 300, 100, 1100, 300, 4000][round % 7];
+            steps.extend([same(size), Advance(1 + round % 4)]);
+            match round {
+                13 => steps.extend([same(8000), Advance(2)]),
+                21 => steps.extend([TruncateBack(2), next(300), Settle]),
+                30 => steps.push(Kill),
+                _ => {}
+            }
+        }
+        steps.push(Settle);
+        Self::new("overlapping", seed, steps).with_journal_blocks(journal_blocks)
+    }
+
+    /// Creates a workload on a full disk, where recoveries and truncations keep the segment and its
+    /// journal. All batches have one size and one epoch, so a discarded entry would fit in again.
+    pub fn full_disk(seed: u64) -> Self {
+        let mut steps = vec![Depth(3), next(600), Settle, FillDisk, Kill];
+        for round in 0..6 {
+            for _ in 0..4 {
+                steps.extend([same(600), Advance(1 + round % 3)]);
+            }
+            match round % 2 {
+                0 => steps.push(Kill),
+                _ => steps.extend([Settle, TruncateBack(3), Settle]),
+            }
+        }
+        steps.extend([same(600), Settle]);
+        let mut script = Self::new("full disk", seed, steps).with_journal_blocks(8);
+        script.config.segment_bytes = 64 * 1024;
+        script
     }
 
     /// Creates a workload that truncates and rewrites equally sized batches over several epochs.
@@ -121,6 +176,13 @@ impl Script {
         noted
     }
 
+    /// Returns a copy of this script that ends as a log does that has been idle for a moment.
+    pub fn with_final_placement(&self) -> Self {
+        let mut placed = self.clone();
+        placed.steps.push(Place);
+        placed
+    }
+
     /// Removes all kills and restarts from this script.
     pub fn without_starts(mut self) -> Self {
         self.steps.retain(|step| !matches!(step, Kill | Restart));
@@ -149,7 +211,7 @@ impl Script {
     /// block-aligned.
     pub fn crowded(seed: u64) -> Self {
         let mut steps = Vec::new();
-        for size in [700, 1500, 2100, 300, 1000, 5000, 1024, 900] {
+        for size in [700, 1500, 4100, 300, 1000, 5000, 1024, 900] {
             steps.extend([same(size); 5]);
             steps.push(Advance(12));
         }
@@ -163,7 +225,7 @@ impl Script {
     pub fn chance(seed: u64) -> Self {
         let mut rng = rng(seed, 1);
         let usual = [512, 700, 1024, 4096][rng.usize(..4)];
-        let steps = (0..90)
+        let mut steps: Vec<_> = (0..90)
             .map(|_| match rng.usize(..100) {
                 0..40 => {
                     let size = match rng.usize(..8) {
@@ -185,7 +247,8 @@ impl Script {
                 _ => Restart,
             })
             .collect();
-        Self::new("by chance", seed, steps)
+        steps.insert(0, Depth(rng.usize(1..=JOURNAL_DEPTH_MAX)));
+        Self::new("by chance", seed, steps).with_journal_blocks([4, 5, 8, 13][rng.usize(..4)])
     }
 }
 
@@ -201,6 +264,8 @@ struct Run {
     model: Model,
     rng: Rng,
     tag: u64,
+    config: LogConfig,
+    depth: usize,
 }
 
 /// The reason why a script stopped early.
@@ -250,7 +315,7 @@ fn keep_freed_memory() {
 pub fn run_on(script: &Script, disk: &TestDisk) -> (Model, Option<String>) {
     keep_freed_memory();
     let mut model = Model::new(disk.mistake == Some(Mistake::OldGenerationCounts));
-    let host = match start(disk, &small()) {
+    let host = match start(disk, &script.config) {
         Ok(host) => host,
         Err(text) => return (model, Some(text)),
     };
@@ -260,6 +325,8 @@ pub fn run_on(script: &Script, disk: &TestDisk) -> (Model, Option<String>) {
         model,
         rng: rng(script.seed, 2),
         tag: script.seed << 32,
+        config: script.config.clone(),
+        depth: 1,
     };
     for step in &script.steps {
         match run.step(*step) {
@@ -307,6 +374,26 @@ impl Run {
                 self.run_until_idle()?;
                 self.host.writer.note_end();
                 self.run_until_idle()
+            }
+            Place => {
+                self.run_until_idle()?;
+                self.host.writer.settle();
+                self.run_until_idle()?;
+                assert!(!self.host.writer.has_unsettled_batches());
+                Ok(())
+            }
+            Depth(depth) => {
+                self.depth = depth;
+                self.host.writer.set_journal_depth(depth);
+                Ok(())
+            }
+            FillDisk => {
+                let sim = &self.host.disk.sim;
+                sim.remove(&dir().join("segment.spare"))
+                    .map_err(|_| Stop::Disk)?;
+                sim.sync_dir(&dir()).map_err(|_| Stop::Disk)?;
+                sim.limit_room(Some(sim.used_room() + 6 * 4096));
+                Ok(())
             }
             Restart => {
                 self.close()?;
@@ -373,7 +460,10 @@ impl Run {
 
     fn on_event(&mut self, event: &LogEvent) {
         self.model.on_event(event);
-        self.model.is_overlapped = self.host.has_group();
+        if matches!(event, LogEvent::Flushed(_)) {
+            self.model.before_newest = self.host.before_newest;
+        }
+        self.model.depth_reached = self.model.depth_reached.max(self.host.depth_reached);
     }
 
     fn run_until_idle(&mut self) -> Result<(), Stop> {
@@ -390,7 +480,8 @@ impl Run {
     /// Discards the in-flight I/O, recovers the log, and checks it against the model.
     fn start_again(&mut self) -> Result<(), Stop> {
         let disk = self.host.disk.clone();
-        self.host = start(&disk, &small())?;
+        self.host = start(&disk, &self.config)?;
+        self.host.writer.set_journal_depth(self.depth);
         let found = check_recovered(&self.host, &self.model)?;
         self.model.on_start(&found, self.host.election);
         Ok(())

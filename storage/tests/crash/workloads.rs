@@ -25,6 +25,8 @@ pub fn scripts(chances: u64) -> Vec<Script> {
     scripts.push(Script::rolls(seed));
     scripts.push(Script::overtaken(seed));
     scripts.push(Script::crowded(seed));
+    scripts.extend([4, 9].map(|blocks| Script::overlapping(seed, blocks)));
+    scripts.push(Script::full_disk(seed));
     scripts.extend((0..chances).map(|index| Script::chance(seed + index)));
     scripts
 }

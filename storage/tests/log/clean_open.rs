@@ -47,7 +47,8 @@ fn cleanly_closed_log_opens_without_a_scan() {
     assert!(found.read_all() == bytes_of(&batches));
     let less = read_by_open(small);
     let more = read_by_open(large.duplicate());
-    assert!(less < 16 * 1024 && more < 16 * 1024, "{less}, {more}");
+    // The spare's journal is 16 KiB of that.
+    assert!(less < 32 * 1024 && more < 32 * 1024, "{less}, {more}");
     // Opening removes the clean shutdown marker, so the next open scans the whole log.
     open(&large, config(SEGMENT)).unwrap();
     let found = open(&large, config(SEGMENT)).unwrap();

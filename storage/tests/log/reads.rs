@@ -179,6 +179,7 @@ fn the_index_stays_sparse_and_finds_every_batch() {
 fn each_read_plan_needs_one_disk_read() {
     let mut driver = open(&SimDisk::new(), config(1 << 20)).unwrap();
     driver.fill(1, 400, 1000);
+    driver.settle();
     for (from, max_bytes) in (0..400)
         .step_by(7)
         .zip([1000, 20_000, 128 * 1024].iter().cycle())

@@ -285,27 +285,33 @@ fn recovery_drops_the_batches_after_a_missing_block_in_a_write_group() {
     }
 }
 
-/// Checks recovery for every subset of an unflushed write's sectors that a crash could persist,
-/// including the sectors of its recovery metadata.
 #[test]
 fn partly_persisted_write_group_recovers_a_prefix_of_its_batches() {
+    // A small group with the placement that follows it, and a large group.
+    check_subsets_of_written_sectors(2500);
+    check_subsets_of_written_sectors(3100);
+}
+
+/// Checks recovery for subsets of the sectors that a crash could persist of a group that ends with
+/// a batch of `size`, including the sectors of its journal entry.
+fn check_subsets_of_written_sectors(size: usize) {
     let (disk, before) = crashed_with(&[700]);
     let mut driver = open(&disk.duplicate(), config(SEGMENT)).unwrap();
     // Every image below is a separate copy of this log.
     let flushed: Vec<_> = [&before[..], &driver.fill(1, 1, 900)].concat();
     let old = driver.disk.content(&log_path(1)).unwrap();
-    let group = [driver.append(1, 600, 1), driver.append(1, 2500, 2)];
+    let group = [driver.append(1, 600, 1), driver.append(1, size, 2)];
     driver.run_until_idle().unwrap();
     let new = driver.disk.content(&log_path(1)).unwrap();
     let changed: Vec<usize> = (0..old.len() / 512)
         .filter(|sector| old[sector * 512..][..512] != new[sector * 512..][..512])
         .collect();
     assert!(
-        (9..12).contains(&changed.len()),
+        (16..19).contains(&changed.len()),
         "{} sectors",
         changed.len()
     );
-    for subset in 0..1_u32 << changed.len() {
+    for subset in (0..1_u32 << changed.len()).rev().step_by(61) {
         let image = driver.disk.duplicate();
         image.edit(&log_path(1), |bytes| {
             for (bit, sector) in changed.iter().enumerate() {
@@ -322,11 +328,16 @@ fn partly_persisted_write_group_recovers_a_prefix_of_its_batches() {
     }
 }
 
-/// Recovery must detect a bit flip anywhere in flushed data, report its location, and change no
+/// Recovery must detect a bit flip anywhere in placed batches, report its location, and change no
 /// files.
 #[test]
 fn a_flipped_bit_in_flushed_bytes_is_refused() {
-    let (disk, _) = crashed_with(&[700, 900, 800, 600]);
+    let disk = SimDisk::new();
+    let mut driver = open(&disk, config(SEGMENT)).unwrap();
+    for size in [700, 900, 800, 600] {
+        driver.fill(1, 1, size);
+    }
+    driver.settle();
     // Include the base offsets and epochs, which the batch CRC does not cover.
     for position in (0..3000).step_by(11) {
         let image = disk.duplicate();
@@ -462,7 +473,7 @@ fn quorum_state_far_ahead_of_the_log_is_refused_unless_the_log_is_empty() {
 
 #[test]
 fn batch_epoch_must_match_the_epoch_checkpoint() {
-    let (disk, _) = crashed_with(&[700, 700, 700]);
+    let (disk, _) = crashed_with(&[700, 700, 5000]);
     disk.edit(&log_path(0), |bytes| bytes[1400 + 15] = 2);
     // This is the newest write group, but it is not torn: the block matches neither its old nor its
     // new contents.

@@ -82,6 +82,8 @@ fn voter_set_in_a_torn_batch_with_a_wrong_offset_is_ignored() {
         name_voters(&mut driver, 1, &[1]);
         driver.fill(1, 1, filler);
         name_voters(&mut driver, 1, &[1, 2]);
+        // Only a large group is written in place.
+        driver.append(1, 5000, 1);
         driver.run_until_idle().unwrap();
         let bytes = disk.content(&segment).unwrap();
         let at = bytes.windows(last.len()).position(|one| one == &last[..]);

@@ -12,8 +12,13 @@ use std::io;
 
 const SEGMENT: u64 = 64 * 1024;
 
+/// Opens a log whose journal has room for several small groups before it needs a placement.
 fn new_log() -> common::Driver<SimDisk> {
-    open(&SimDisk::new(), config(SEGMENT)).unwrap()
+    let config = LogConfig {
+        journal_bytes: Some(7 * 4096),
+        ..config(SEGMENT)
+    };
+    open(&SimDisk::new(), config).unwrap()
 }
 
 fn flushed_ends(events: &[LogEvent]) -> Vec<i64> {
@@ -109,7 +114,7 @@ fn buffered_batches_that_are_truncated_are_never_written() {
         let kept = &copied[..(end - 2) as usize];
         let after: Vec<_> = (0..3).map(|tag| driver.append(2, 700, 20 + tag)).collect();
         driver.start();
-        driver.run_until_idle().unwrap();
+        driver.settle();
         let content = driver.disk.content(&log_path(0)).unwrap();
         let expected = bytes_of(&[kept, &after].concat()).concat();
         assert!(
@@ -128,7 +133,7 @@ fn rewriting_the_partial_last_block_preserves_its_durable_bytes() {
         expected.extend_from_slice(&driver.append(1, 333, tag).bytes);
         driver.start();
         let image = driver.disk.content(&log_path(0)).unwrap();
-        driver.run_until_idle().unwrap();
+        driver.settle();
         let after = driver.disk.content(&log_path(0)).unwrap();
         let before = expected.len() - 333;
         assert!(image[..before] == after[..before], "batch {tag}");
@@ -217,7 +222,7 @@ fn interrupted_write_is_retried_and_other_write_errors_are_fatal() {
         .iter()
         .position(|io| matches!(io, Io::Group(_)))
         .unwrap();
-    driver.disk.fail_write(2, io::ErrorKind::StorageFull);
+    driver.disk.fail_write(1, io::ErrorKind::StorageFull);
     let error = driver.complete(group).unwrap_err();
     assert_eq!(error.source.kind(), io::ErrorKind::StorageFull);
     assert!(driver.writer.poll().is_none());
@@ -499,7 +504,7 @@ fn write_groups_never_extend_a_segment_file() {
         let last = names.iter().rfind(|name| name.ends_with(".log")).unwrap();
         disk.content(&dir().join(last)).unwrap().len()
     };
-    let mut driver = new_log();
+    let mut driver = open(&SimDisk::new(), config(SEGMENT)).unwrap();
     let prepared = active_bytes(&driver.disk);
     assert!(prepared as u64 >= SEGMENT);
     for round in 0..4 {
@@ -583,23 +588,32 @@ fn zero_fill_in_yield_mode_is_paced_by_the_appended_bytes() {
 /// Write buffers are reused without being fully cleared, so stale bytes could leak into a later
 /// group.
 #[test]
-fn each_write_group_is_zero_padded_and_has_a_complete_recovery_mark() {
+fn each_write_in_place_is_zero_padded_and_each_entry_is_whole() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
     let mut rng = Rng::with_seed(1);
     let mut log = driver.fill(1, 1, 700)[0].bytes.to_vec();
+    let mut kinds = std::collections::BTreeSet::new();
     for tag in 0..600 {
-        let largest = [300, 300, 300, 5_000, 30_000][rng.usize(..5)];
-        log.extend_from_slice(&driver.append(1, 200 + rng.usize(..largest), tag).bytes);
+        let largest = [300, 300, 300, 5_000, 40_000][rng.usize(..5)];
+        let batch = driver.append(1, 200 + rng.usize(..largest), tag).bytes;
+        log.extend_from_slice(&batch);
         driver.start();
-        let Io::Group(group) = &driver.in_flight[0] else {
-            panic!("no group")
-        };
-        let mut expected = log[group.data_position as usize..].to_vec();
-        expected.resize(group.data.len(), 0);
-        assert!(
-            *group.data == *expected && quorate_format::is_recovery_mark(&group.mark),
-            "group {tag}"
-        );
-        driver.run_until_idle().unwrap();
+        while let Some(io) = driver.in_flight.first() {
+            if let Io::Group(group) = io {
+                kinds.insert((group.data.is_some(), group.entry.is_some()));
+                if let Some(data) = &group.data {
+                    let mut expected = log[data.position as usize..].to_vec();
+                    expected.resize(expected.len().next_multiple_of(4096), 0);
+                    assert!(*data.blocks == *expected, "group {tag}");
+                }
+                if let Some(entry) = group.entry.as_ref().filter(|_| group.batch_bytes() > 0) {
+                    let whole = quorate_format::WholeEntry::decode(&entry.blocks).unwrap();
+                    assert!(whole.batches() == group.data.is_none().then(|| batch.to_vec()));
+                }
+            }
+            driver.complete(0).unwrap();
+            driver.start();
+        }
     }
+    assert_eq!(kinds.len(), 3, "small groups, large groups and placements");
 }

@@ -136,10 +136,7 @@ pub fn without_io_uring_each_commit_is_flushed() -> TestResult {
     wait_for("strace has told of each flush", || {
         (count(&trace(), "fdatasync") >= before + appends).then_some(())
     });
-    assert!(
-        count(&trace(), "pwrite64") >= 2 * appends,
-        "records and marks"
-    );
+    assert!(count(&trace(), "pwrite64") >= appends, "journal entries");
     drop(voter);
     strace.wait()?;
     Ok(())

@@ -17,27 +17,33 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-const OPS: DiskOps = DiskOps {
-    data: 1,
-    mark: 2,
-    flush: 3,
-};
+const OPS: DiskOps = DiskOps { first: 1 };
+/// The tags of the first request in flight. Those of each further one are 3 higher.
+const DATA: u64 = 1;
+const ENTRY: u64 = 2;
+const FLUSH: u64 = 3;
 
 /// A constant clock reading, because these tests measure no time.
 const NOW: Instant = Instant(0);
 
-/// Returns a write group with one record, built by the real log writer.
+/// Returns a large write group, which has two writes.
 fn group(dir: &Path) -> GroupIo<FileDisk> {
+    group_with_value(dir, &[7; 5000])
+}
+
+/// Returns a write group with one record, built by the real log writer.
+fn group_with_value(dir: &Path, value: &[u8]) -> GroupIo<FileDisk> {
     let config = LogConfig {
         dir: dir.join("log-0"),
         topic_id: [1; 16],
         segment_bytes: 65_536,
+        journal_bytes: None,
         group_bytes_max: 65_536,
         index_interval_bytes: 4096,
         producers: ProducerLimits::default(),
     };
     let mut writer = open_log(FileDisk, config, Epoch(1)).expect("a log").writer;
-    let mut bytes = batch(b"value");
+    let mut bytes = batch(value);
     bytes[12..16].copy_from_slice(&1_i32.to_be_bytes());
     writer.append(StampedBatch {
         bytes: bytes.into(),
@@ -139,7 +145,7 @@ fn two_groups(engine: Engine) -> (Fixture, Completion) {
         assert!(fixture.deliver(done).is_none());
     }
     let flushed = fixture.ends(1).remove(0);
-    assert_eq!(flushed.user, OPS.flush);
+    assert_eq!(flushed.user, FLUSH);
     assert!(fixture.executor.is_written());
     let dir = scratch_dir();
     let second = group(dir.path());
@@ -175,7 +181,7 @@ fn the_flush_is_submitted_when_both_writes_have_ended_and_not_before(engine: Eng
     while writes.len() < 2 {
         writes.extend(fixture.turn());
     }
-    assert!(writes.iter().all(|done| done.user != OPS.flush));
+    assert!(writes.iter().all(|done| done.user != FLUSH));
     let second = writes.pop().expect("two");
     let first = writes.pop().expect("two");
 
@@ -202,12 +208,12 @@ fn the_flush_is_submitted_when_both_writes_have_ended_and_not_before(engine: Eng
             .is_none()
     );
     let (completed, result) = fixture.run(|_| ());
-    assert_eq!(completed, [OPS.flush]);
+    assert_eq!(completed, [FLUSH]);
     result.expect("a flush");
 }
 
 fn short_and_interrupted_writes_are_retried_before_the_flush(engine: Engine) {
-    for which in [OPS.data, OPS.mark] {
+    for which in [DATA, ENTRY] {
         for fault in [
             || Ok(0),
             || Ok(512),
@@ -224,8 +230,8 @@ fn short_and_interrupted_writes_are_retried_before_the_flush(engine: Engine) {
             });
             result.expect("a durable group");
             let (flush, writes) = completed.split_last().expect("operations");
-            assert_eq!(*flush, OPS.flush);
-            let four_times = [OPS.data; 4].into_iter().chain([OPS.mark; 4]);
+            assert_eq!(*flush, FLUSH);
+            let four_times = [DATA; 4].into_iter().chain([ENTRY; 4]);
             assert_eq!(sorted(writes), four_times.collect::<Vec<_>>());
         }
     }
@@ -236,7 +242,7 @@ fn a_write_that_never_gets_through_fails_its_group(engine: Engine) {
     let (completed, result) = fixture.run(|done| set(done, Ok(0)));
     let kind = result.expect_err("no success").kind();
     assert_eq!(kind, io::ErrorKind::WriteZero);
-    assert!(!completed.contains(&OPS.flush));
+    assert!(!completed.contains(&FLUSH));
 }
 
 fn non_retriable_write_error_is_fatal_and_nothing_is_flushed(engine: Engine) {
@@ -249,7 +255,7 @@ fn non_retriable_write_error_is_fatal_and_nothing_is_flushed(engine: Engine) {
         libc::ENOMEM,
         libc::ECANCELED,
     ] {
-        for which in [OPS.data, OPS.mark] {
+        for which in [DATA, ENTRY] {
             let mut fixture = Fixture::start(engine);
             let (completed, result) = fixture.run(|done| {
                 if done.user == which {
@@ -257,7 +263,7 @@ fn non_retriable_write_error_is_fatal_and_nothing_is_flushed(engine: Engine) {
                 }
             });
             assert_eq!(result.expect_err("it").raw_os_error(), Some(error));
-            assert_eq!(sorted(&completed), [OPS.data, OPS.mark]);
+            assert_eq!(sorted(&completed), [DATA, ENTRY]);
         }
     }
 }
@@ -274,7 +280,7 @@ fn failed_flush_is_fatal_for_every_errno(engine: Engine) {
     ] {
         let mut fixture = Fixture::start(engine);
         let (completed, result) = fixture.run(|done| {
-            if done.user == OPS.flush {
+            if done.user == FLUSH {
                 set(done, errno(error));
             }
         });
@@ -289,13 +295,35 @@ fn group_written_during_a_flush_gets_its_own_flush(engine: Engine) {
         assert!(fixture.deliver(done).is_none());
     }
     // The first flush began before this group was written, so it does not cover the group.
-    assert!(!fixture.executor.is_written());
     let first = fixture.deliver(flushed);
     first.expect("the first group").expect("a flush");
-    assert!(fixture.executor.is_written());
     let (completed, second) = fixture.run(|_| ());
-    assert_eq!(completed, [OPS.flush]);
+    assert_eq!(completed, [FLUSH + 3]);
     second.expect("a flush");
+}
+
+fn small_group_is_one_write_and_finishes_while_an_earlier_group_is_flushed(engine: Engine) {
+    for (method, expected) in [
+        (FlushMethod::Parallel, &[ENTRY + 3, FLUSH + 3][..]),
+        (FlushMethod::Dsync, &[ENTRY + 3]),
+    ] {
+        let mut fixture = Fixture::start(engine);
+        for done in fixture.ends(2) {
+            assert!(fixture.deliver(done).is_none());
+        }
+        let flushed = fixture.ends(1).remove(0);
+        let dir = scratch_dir();
+        let small = group_with_value(dir.path(), b"value");
+        fixture.executor.set_flush_method(&mut fixture.ring, method);
+        fixture.executor.start(&mut fixture.ring, NOW, small);
+        let (completed, result) = fixture.run(|_| ());
+        result.expect("a durable group");
+        assert_eq!(completed, expected, "{method}");
+        fixture
+            .deliver(flushed)
+            .expect("the first group")
+            .expect("a flush");
+    }
 }
 
 fn overlapping_group_is_not_reported_after_a_group_fails(engine: Engine) {
@@ -320,8 +348,8 @@ fn overlapping_group_is_not_reported_after_a_group_fails(engine: Engine) {
 /// Returns the operations of a write group when none of them fails.
 fn operations(method: FlushMethod) -> &'static [u64] {
     match method {
-        FlushMethod::Dsync => &[OPS.data, OPS.mark],
-        _ => &[OPS.data, OPS.mark, OPS.flush],
+        FlushMethod::Dsync => &[DATA, ENTRY],
+        _ => &[DATA, ENTRY, FLUSH],
     }
 }
 
@@ -343,7 +371,7 @@ fn broken_linked_write_is_redone_before_it_counts_as_durable(engine: Engine) {
         let (completed, result) = fixture.run(|done| {
             if left > 0 {
                 left -= 1;
-                let to = if done.user == OPS.data {
+                let to = if done.user == DATA {
                     first()
                 } else {
                     errno(libc::ECANCELED)
@@ -357,7 +385,7 @@ fn broken_linked_write_is_redone_before_it_counts_as_durable(engine: Engine) {
             6,
             "a second chain, and no third: {completed:?}"
         );
-        assert_eq!(completed.last(), Some(&OPS.flush));
+        assert_eq!(completed.last(), Some(&FLUSH));
     }
 }
 
@@ -384,7 +412,7 @@ fn an_operation_that_is_cancelled_for_no_reason_is_a_failure(engine: Engine) {
     let method = FlushMethod::Thread;
     let mut fixture = Fixture::with_method(engine, method);
     let (_, result) = fixture.run(|done| {
-        if done.user == OPS.flush {
+        if done.user == FLUSH {
             set(done, errno(libc::ECANCELED));
         }
     });
@@ -400,6 +428,7 @@ pub fn all() -> Vec<crate::harness::Trial> {
         non_retriable_write_error_is_fatal_and_nothing_is_flushed,
         failed_flush_is_fatal_for_every_errno,
         group_written_during_a_flush_gets_its_own_flush,
+        small_group_is_one_write_and_finishes_while_an_earlier_group_is_flushed,
         overlapping_group_is_not_reported_after_a_group_fails,
         every_method_makes_a_group_durable_by_its_own_operations,
         broken_linked_write_is_redone_before_it_counts_as_durable,

@@ -163,6 +163,12 @@ pub enum Mutant {
     /// A leader holds a write group for as long as it leads.
     HoldNeverEnds,
 
+    // The log writer.
+    /// A write group is reported as durable because a later one is.
+    AcknowledgedOutOfOrder,
+    /// A journal entry overwrites entries whose batches are not in their place yet.
+    JournalReusedEarly,
+
     // The creation of snapshots.
     /// The log prefix is deleted before the snapshot that covers it is durable.
     TrimmedTooEarly,

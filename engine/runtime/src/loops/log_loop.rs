@@ -29,8 +29,8 @@ use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
 use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{
-    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StampedBatch, StorageError,
-    WriterStats, ZeroFillPolicy,
+    FileDisk, GroupTimes, Io, JOURNAL_SETTLE_INTERVAL_MS, JobDone, LogEvent, LogWriter,
+    StampedBatch, StorageError, WriterStats, ZeroFillPolicy,
 };
 pub use quorate_storage::{LogCommand, LogDone, LogReport};
 use quorate_wire::problems::throttle::Throttle;
@@ -45,9 +45,11 @@ pub struct LogDriver {
     background_jobs: Background,
     metrics: Arc<LogMetrics>,
     sync_latency: Arc<Histogram>,
-    /// Timings of a flushed write group whose report is delayed until its segment's file name is
-    /// durable.
-    times_awaiting_segment_rename: Option<GroupTimes>,
+    /// Timings of a flushed write group whose report is delayed, until earlier writes or its
+    /// segment's file name are durable.
+    unreported_times: Option<GroupTimes>,
+    /// The time at which to next put the batches of the journal in their place.
+    next_settle_at: Option<Instant>,
     /// The time of the next retry after the disk was full.
     disk_full_retry_at: Option<Instant>,
     /// The time at which to next checkpoint the log end offset.
@@ -89,7 +91,8 @@ impl LogDriver {
             background_jobs,
             metrics,
             sync_latency: Arc::default(),
-            times_awaiting_segment_rename: None,
+            unreported_times: None,
+            next_settle_at: None,
             disk_full_retry_at: None,
             next_log_end_checkpoint_at: None,
             should_checkpoint_log_end: true,
@@ -128,6 +131,7 @@ impl LogDriver {
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([
             self.disk_full_retry_at,
+            self.next_settle_at,
             self.next_log_end_checkpoint_at,
             self.next_zero_fill_decision_at,
         ])
@@ -160,6 +164,7 @@ impl LogDriver {
     pub fn start_io(&mut self, ring: &mut Ring, now: Instant) {
         self.retry_while_disk_full(now);
         self.checkpoint_log_end(now);
+        self.settle_journal(now);
         if self
             .next_zero_fill_decision_at
             .unwrap_or(self.zero_fill_policy.next_decision_at())
@@ -173,8 +178,10 @@ impl LogDriver {
         while let Some(io) = self.writer.poll() {
             match io {
                 Io::Group(group) => {
-                    self.write_delays
-                        .on_write_group_start(self.background_jobs.disk_budget());
+                    if group.batch_bytes() > 0 {
+                        self.write_delays
+                            .on_write_group_start(self.background_jobs.disk_budget());
+                    }
                     self.write_group_executor.start(ring, now, group);
                 }
                 Io::Job(job) => {
@@ -182,6 +189,10 @@ impl LogDriver {
                     self.background_jobs.run_job(job);
                 }
             }
+        }
+        // Start the timer now, because the group that has just started may be the last input.
+        if self.next_settle_at.is_none() {
+            self.settle_journal(now);
         }
         // Submit first, so that the disk is not idle during a large copy into the next group.
         if self.writer.waiting_bytes() >= LARGE_COPY_THRESHOLD_BYTES {
@@ -237,6 +248,18 @@ impl LogDriver {
         }
     }
 
+    /// Puts the batches of the journal in their place periodically, while there are any.
+    fn settle_journal(&mut self, now: Instant) {
+        if !self.writer.has_unsettled_batches() {
+            self.next_settle_at = None;
+        } else if self.next_settle_at.is_none_or(|at| at <= now) {
+            let next = now.plus_ms(JOURNAL_SETTLE_INTERVAL_MS);
+            if self.next_settle_at.replace(next).is_some() {
+                self.writer.settle();
+            }
+        }
+    }
+
     /// Handles the completion of a write or flush, and returns the resulting log event, if any.
     ///
     /// # Errors
@@ -256,12 +279,30 @@ impl LogDriver {
             return Ok(None);
         };
         let before = *self.writer.stats();
+        let is_commit = group.batch_bytes() > 0;
         let event = self.writer.on_group_done(group, result)?;
         self.notify_if_group_written();
         if ring.rerouted_disk_op_count() != self.seen_thread_fallbacks {
             self.warn_of_thread_fallback(ring, now);
         }
-        self.metrics.on_group(times, &before, self.writer.stats());
+        if is_commit {
+            self.measure_write_group(ring, times, &before);
+            self.unreported_times = Some(times);
+        }
+        Ok(self.with_times(event))
+    }
+
+    /// Attaches the timings of the last flushed group to an event that reports groups.
+    fn with_times(&mut self, event: Option<LogEvent>) -> Option<LogDone> {
+        let times = match event {
+            Some(LogEvent::Flushed(_)) => self.unreported_times.take(),
+            _ => None,
+        };
+        event.map(|event| LogDone { event, times })
+    }
+
+    fn measure_write_group(&mut self, ring: &mut Ring, times: GroupTimes, before: &WriterStats) {
+        self.metrics.on_group(times, before, self.writer.stats());
         (self.sync_latency).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
         let group =
@@ -273,13 +314,6 @@ impl LogDriver {
         {
             self.write_group_executor.set_flush_method(ring, method);
         }
-        if event.is_none() {
-            self.times_awaiting_segment_rename = Some(times);
-        }
-        Ok(event.map(|event| LogDone {
-            event,
-            times: Some(times),
-        }))
     }
 
     /// Handles a finished blocking job, and returns the resulting log event, if any.
@@ -294,11 +328,7 @@ impl LogDriver {
         // The budget may have changed since the last step.
         self.next_zero_fill_decision_at = Some(Instant(0));
         self.report_disk_space_event(event);
-        let times = match event {
-            Some(LogEvent::Flushed(_)) => self.times_awaiting_segment_rename.take(),
-            _ => None,
-        };
-        Ok(event.map(|event| LogDone { event, times }))
+        Ok(self.with_times(event))
     }
 }
 
@@ -379,9 +409,7 @@ pub struct LogLoop {
     wait_strategy: WaitKind,
 }
 
-const DATA_WRITE_TAG: u64 = 1;
-const MARKER_WRITE_TAG: u64 = 2;
-const FLUSH_TAG: u64 = 3;
+const DISK_OP_TAGS: DiskOps = DiskOps { first: 1 };
 
 impl LogLoop {
     /// Sets the histogram that records write group latency.
@@ -396,9 +424,9 @@ impl LogLoop {
         Self { driver, ..self }
     }
 
-    /// Ring size of the log loop, which has at most two writes and a flush in flight besides the
-    /// ring's internal operations.
-    pub const RING_ENTRIES: u32 = 16;
+    /// Ring size of the log loop, which has at most [`DiskOps::COUNT`] operations in flight besides
+    /// the ring's internal ones.
+    pub const RING_ENTRIES: u32 = 32;
 
     /// Creates a loop that feeds `command_mailbox` to `writer` and sends results to
     /// `report_mailbox`.
@@ -414,15 +442,10 @@ impl LogLoop {
         report_mailbox: Arc<Mailbox<LogReport>>,
         wait_strategy: WaitKind,
     ) -> Self {
-        let ops = DiskOps {
-            data: DATA_WRITE_TAG,
-            mark: MARKER_WRITE_TAG,
-            flush: FLUSH_TAG,
-        };
         let driver = LogDriver::new(
             writer,
             &mut ring,
-            ops,
+            DISK_OP_TAGS,
             method,
             background_jobs.clone(),
             metrics,

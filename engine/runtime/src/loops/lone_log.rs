@@ -23,11 +23,7 @@ use thiserror::Error;
 /// The epoch of everything that is appended.
 const FIXED_EPOCH: Epoch = Epoch(1);
 
-const DISK_OP_TAGS: DiskOps = DiskOps {
-    data: 1,
-    mark: 2,
-    flush: 3,
-};
+const DISK_OP_TAGS: DiskOps = DiskOps { first: 1 };
 
 /// An error from opening or writing a standalone log.
 #[derive(Debug, Error)]
@@ -71,7 +67,7 @@ impl LoneLog {
     ) -> Result<Self, LoneLogError> {
         let mut ring = Ring::new(&RingConfig {
             engine,
-            entries: 16,
+            entries: 32,
             disk_threads: method.needs_disk_threads(),
             ..RingConfig::default()
         })?;

@@ -261,11 +261,7 @@ impl LoopPlacement {
         if !self.layout.has_separate_log_thread {
             self.prepare_disk_ring(ring)?;
             let tag = u64::from(tags::LOG) << 56;
-            let ops = DiskOps {
-                data: tag | 1,
-                mark: tag | 2,
-                flush: tag | 3,
-            };
+            let ops = DiskOps { first: tag | 1 };
             let method = self.flush_method;
             let background = background.clone();
             let driver = LogDriver::new(writer, ring, ops, method, background, metrics);

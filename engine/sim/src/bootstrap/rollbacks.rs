@@ -9,6 +9,7 @@ use crate::checkers::Violation;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::trace::Trace;
+use crate::world::disk::segment_has_batch;
 use crate::world::queue::{MS, S};
 use crate::world::setup::{NodeConfig, empty_disk, log_dir, node_index_to_id};
 use bytes::Bytes;
@@ -132,7 +133,7 @@ fn check_committed_logs_have_batch(
         let names = node.disk.list(&log_dir()).unwrap_or_default();
         let segments = names.iter().filter(|name| name.ends_with(".log"));
         let mut contents = segments.filter_map(|name| node.disk.content(&log_dir().join(name)));
-        let has_batch = |content: Vec<u8>| content.windows(batch.len()).any(|one| one == batch);
+        let has_batch = |content: Vec<u8>| segment_has_batch(&content, batch);
         if has_committed && !contents.any(has_batch) {
             let end = offset + 1;
             return Err(Violation::CommitsWithout { node: node.id, end });

@@ -294,11 +294,11 @@ impl BootstrapSim<'_> {
     /// Collects pending I/O from the log writer, and schedules a disk event if the disk is idle.
     fn schedule_disk_io(&mut self, host: usize, running: &mut RunningNode) {
         let own = &mut self.hosts[host];
-        while running.group_being_written.is_none()
+        while running.groups_in_flight.is_empty()
             && let Some(io) = running.log_writer.poll()
         {
             match io {
-                Io::Group(io) => running.group_being_written = Some(Box::new(io.into())),
+                Io::Group(io) => drop(running.groups_in_flight.insert(0, Box::new(io.into()))),
                 Io::Job(job) => running
                     .background_thread
                     .tasks
@@ -306,7 +306,7 @@ impl BootstrapSim<'_> {
             }
         }
         let has_work =
-            running.group_being_written.is_some() || !running.background_thread.tasks.is_empty();
+            !running.groups_in_flight.is_empty() || !running.background_thread.tasks.is_empty();
         if has_work && !std::mem::replace(&mut own.is_disk_busy, true) {
             let at = self.now + self.scenario.disk.next(&mut self.rng);
             self.event_queue
@@ -319,7 +319,7 @@ impl BootstrapSim<'_> {
     fn run_next_disk_operation(&mut self, host: usize, running: &mut RunningNode, now: Now) {
         self.hosts[host].is_disk_busy = false;
         let tasks = &mut running.background_thread.tasks;
-        let outcome = if let Some(group) = running.group_being_written.take() {
+        let outcome = if let Some(group) = running.groups_in_flight.remove(&0) {
             let result = group.io.run_blocking();
             running.log_writer.on_group_done(group.io, result)
         } else {

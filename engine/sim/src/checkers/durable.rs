@@ -8,7 +8,6 @@
 use super::{Entry, LogCopy, Violation};
 use bytes::Bytes;
 use quorate_raft::{Epoch, NodeId, Offset};
-use quorate_storage::BLOCK_BYTES;
 use std::collections::VecDeque;
 
 /// A model of one node's log that tracks which batches are appended and which are flushed.
@@ -19,9 +18,6 @@ pub struct DurableLog {
     flushed: LogCopy,
     /// The batches that are appended but not yet flushed, with their bytes.
     pending: VecDeque<(Entry, Bytes)>,
-    /// The position within its disk block at which the last flushed batch ends. The next write
-    /// starts with the same block.
-    ends_at: usize,
     /// The offset below which the log has been read back from disk since it was written.
     read_to: Offset,
     /// Copies of the log from before each truncation that has not yet completed on disk.
@@ -96,7 +92,6 @@ impl DurableLog {
         self.read_to = self.read_to.min(shared);
         self.flushed.cut(shared);
         self.pending.clear();
-        self.ends_at = 0;
         self.appended = log;
     }
 
@@ -124,7 +119,7 @@ impl DurableLog {
         let Some((_, first)) = self.pending.front() else {
             return Ok(());
         };
-        let Some(mut at) = find_subslice(first, data, self.ends_at) else {
+        let Some(mut at) = find_subslice(first, data) else {
             return Ok(());
         };
         while let Some((batch, bytes)) = self.pending.front()
@@ -134,7 +129,6 @@ impl DurableLog {
             self.flushed.push(self.node, *batch)?;
             self.pending.pop_front();
         }
-        self.ends_at = at % BLOCK_BYTES;
         Ok(())
     }
 
@@ -189,12 +183,9 @@ impl DurableLog {
     }
 }
 
-/// Returns the position of `needle` in `hay`, trying the position `guess` first.
-fn find_subslice(needle: &[u8], hay: &[u8], guess: usize) -> Option<usize> {
-    let last = hay.len().checked_sub(needle.len())?;
-    let is_there = |at: &usize| hay[*at..].starts_with(needle);
-    let mut places = [guess.min(last), 0].into_iter().chain(0..=last);
-    places.find(is_there)
+/// Returns the position of `needle` in `hay`.
+fn find_subslice(needle: &[u8], hay: &[u8]) -> Option<usize> {
+    (0..=hay.len().checked_sub(needle.len())?).find(|at| hay[*at..].starts_with(needle))
 }
 
 #[cfg(test)]

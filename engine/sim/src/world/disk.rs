@@ -3,6 +3,7 @@
 
 use crate::rng::Rng;
 use crate::world::setup::log_dir;
+use quorate_format::WholeEntry;
 use quorate_raft::Offset;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{BLOCK_BYTES, Disk};
@@ -40,8 +41,8 @@ pub(crate) fn cut_power(disk: &SimDisk, rng: &mut Rng) {
     disk.crash(&mut || rng.next_u64());
 }
 
-/// The magic bytes of the log writer's marks, which occupy the last blocks of a segment.
-const SEGMENT_MARK_MAGIC: &[u8] = b"QRTMARK";
+/// The magic bytes of each block of the journal, which occupies the last blocks of a segment.
+const JOURNAL_MAGIC: &[u8] = b"QRJ1";
 
 /// Returns the base offset and path of the newest segment.
 pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
@@ -58,10 +59,18 @@ pub(crate) fn has_space_for_votes(disk: &SimDisk) -> bool {
     standby.is_some_and(|content| !content.is_empty())
 }
 
-/// Returns whether a segment contains only zeros and the log writer's marks.
+/// Returns whether a segment contains only zeros and its journal.
 pub(crate) fn is_segment_blank(content: &[u8]) -> bool {
     let mut blocks = content.chunks(BLOCK_BYTES);
-    blocks.all(|block| block.starts_with(SEGMENT_MARK_MAGIC) || block.iter().all(|byte| *byte == 0))
+    blocks.all(|block| block.starts_with(JOURNAL_MAGIC) || block.iter().all(|byte| *byte == 0))
+}
+
+/// Returns whether a segment has `batch` in its place or in an entry of its journal.
+pub(crate) fn segment_has_batch(content: &[u8], batch: &[u8]) -> bool {
+    let has_batch = |bytes: &[u8]| bytes.windows(batch.len()).any(|one| one == batch);
+    let blocks = (0..content.len()).step_by(BLOCK_BYTES);
+    let mut journaled = blocks.filter_map(|at| WholeEntry::decode(&content[at..])?.batches());
+    has_batch(content) || journaled.any(|batches| has_batch(&batches))
 }
 
 /// Fills `segment` with the data of the segment `before`, as if the file had been reused without
@@ -70,7 +79,7 @@ pub(crate) fn fill_segment_with_stale_data(disk: &SimDisk, before: &Path, segmen
     let old = disk.content(before).unwrap_or_default();
     disk.edit(segment, |content| {
         let blocks = content.chunks_mut(BLOCK_BYTES).zip(old.chunks(BLOCK_BYTES));
-        for (block, old) in blocks.filter(|(block, _)| !block.starts_with(SEGMENT_MARK_MAGIC)) {
+        for (block, old) in blocks.filter(|(block, _)| !block.starts_with(JOURNAL_MAGIC)) {
             let bytes = block.len().min(old.len());
             block[..bytes].copy_from_slice(&old[..bytes]);
         }

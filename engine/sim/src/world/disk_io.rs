@@ -1,7 +1,7 @@
 //! Executes a node's I/O on the simulated disk, in place of the ring and the background threads.
 //!
-//! A write group needs two writes, for the data and the mark, which may complete in either order,
-//! followed by one flush. The next group may be written while the previous one is being flushed.
+//! A request to the active segment has one or two writes, which may complete in either order,
+//! followed by one flush. Requests in flight overtake each other at every step.
 //! Background jobs run one at a time, concurrently with the groups. Every step takes simulated
 //! time, so the node can crash between steps. Successful flushes are reported to the durability
 //! checker.
@@ -19,11 +19,12 @@ use crate::world::node::{
 use crate::world::queue::{MS, Nanos};
 use crate::world::setup::{log_dir, node_index_to_id};
 use crate::world::{Event, World};
+use quorate_format::WholeEntry;
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    DiskFile, GroupIo, Io, ZeroFillPolicy, is_no_room, write_history, write_quorum_state,
-    write_quorum_state_without_voters, write_voter_holders,
+    DiskFile, GroupIo, Io, JOURNAL_SETTLE_INTERVAL_MS, ZeroFillPolicy, is_no_room, write_history,
+    write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 use std::io;
 use std::path::Path;
@@ -59,16 +60,27 @@ fn replaces_file(task: &BackgroundTask) -> bool {
 }
 
 impl RunningNode {
-    /// Returns the slot of the in-flight write group that `step` applies to.
-    fn write_group_for_step(
-        &mut self,
-        step: WriteGroupStep,
-    ) -> &mut Option<Box<WriteGroupInFlight>> {
-        match step {
-            WriteGroupStep::Flush | WriteGroupStep::Report => &mut self.group_being_flushed,
-            WriteGroupStep::All | WriteGroupStep::FirstWrite | WriteGroupStep::SecondWrite => {
-                &mut self.group_being_written
-            }
+    /// Tells the log writer if only flushes are left of its groups, and returns whether that is so.
+    pub(crate) fn notify_if_groups_written(&mut self) -> bool {
+        let mut groups = self.groups_in_flight.values();
+        let is_written = groups.all(|group| group.is_written || group.io.batch_bytes() == 0);
+        if is_written {
+            self.log_writer.on_group_written();
+        }
+        is_written
+    }
+
+    /// Puts the batches of the journal in their place periodically, like a real node.
+    fn settle_journal(&mut self, now: Nanos) {
+        if !self.log_writer.has_unsettled_batches() {
+            self.settle_at = None;
+        } else if self.settle_at.is_none_or(|at| at <= now)
+            && self
+                .settle_at
+                .replace(now + JOURNAL_SETTLE_INTERVAL_MS * MS)
+                .is_some()
+        {
+            self.log_writer.settle();
         }
     }
 }
@@ -111,41 +123,10 @@ impl World {
                 .log_writer
                 .set_zero_fill_policy(ZERO_FILL_MODES[choice % ZERO_FILL_MODES.len()]);
         }
-        let incarnation = self.nodes[node].incarnation;
+        running.settle_journal(self.now);
         while let Some(io) = running.log_writer.poll() {
             match io {
-                Io::Group(io) => {
-                    assert!(
-                        running.group_being_written.is_none(),
-                        "one group is written at a time"
-                    );
-                    // A write can overlap the previous flush only if it runs in separate steps.
-                    let overlaps = running.group_being_flushed.is_some();
-                    self.stats.overlaps += u64::from(overlaps);
-                    let is_full = io.data.len() >= self.scenario.group_bytes_max;
-                    running.group_being_written = Some(Box::new(WriteGroupInFlight {
-                        io,
-                        started_at: self.now,
-                        writes_mark_before_data: self.rng.chance(500),
-                        is_written: false,
-                    }));
-                    let is_stepwise = self.rng.chance(SPLIT_IO_STEPS_PER_MILLE)
-                        || self.nodes[node].slow_parts.flush_delay > 0;
-                    let (step, steps) = if is_stepwise || overlaps || is_full {
-                        (WriteGroupStep::FirstWrite, 1)
-                    } else {
-                        (WriteGroupStep::All, STEPS_PER_WRITE_GROUP)
-                    };
-                    let at = self.now + self.disk_delay(node) * steps / 2;
-                    self.event_queue.push(
-                        at,
-                        Event::Group {
-                            node,
-                            incarnation,
-                            step,
-                        },
-                    );
-                }
+                Io::Group(io) => self.start_write_group(node, running, io),
                 Io::Job(job) if job.is_prepare() => {
                     running.background_thread.preallocation_jobs.push_back(job)
                 }
@@ -160,6 +141,52 @@ impl World {
             running.log_writer.fill_next_group();
         }
         self.start_background_task(node, running);
+    }
+
+    fn start_write_group(&mut self, node: usize, running: &mut RunningNode, io: GroupIo<SimDisk>) {
+        let in_flight = || running.groups_in_flight.values();
+        assert!(
+            io.data.is_none()
+                || in_flight().all(|other| other.is_written || other.io.data.is_none()),
+            "one write in place at a time"
+        );
+        // A write can overlap another group's only if it runs in separate steps.
+        let overlaps = io.batch_bytes() > 0 && in_flight().any(|other| other.io.batch_bytes() > 0);
+        self.stats.overlaps += u64::from(overlaps);
+        let is_full = io
+            .data
+            .as_ref()
+            .is_some_and(|data| data.blocks.len() >= self.scenario.group_bytes_max);
+        running.started_group_count += 1;
+        let id = running.started_group_count;
+        if io.batch_bytes() > 0 {
+            running.unchecked_groups.insert(id, None);
+        }
+        let group = WriteGroupInFlight {
+            io,
+            started_at: self.now,
+            writes_entry_before_data: self.rng.chance(500),
+            is_written: false,
+        };
+        running.groups_in_flight.insert(id, Box::new(group));
+        let is_stepwise = self.rng.chance(SPLIT_IO_STEPS_PER_MILLE)
+            || self.nodes[node].slow_parts.flush_delay > 0;
+        let (step, steps) = if is_stepwise || overlaps || is_full {
+            (WriteGroupStep::FirstWrite, 1)
+        } else {
+            (WriteGroupStep::All, STEPS_PER_WRITE_GROUP)
+        };
+        let at = self.now + self.disk_delay(node) * steps / 2;
+        let incarnation = self.nodes[node].incarnation;
+        self.event_queue.push(
+            at,
+            Event::Group {
+                node,
+                incarnation,
+                id,
+                step,
+            },
+        );
     }
 
     fn wait_for_space(&mut self, running: &mut RunningNode) {
@@ -221,6 +248,7 @@ impl World {
         &mut self,
         node: usize,
         incarnation: u64,
+        id: u64,
         step: WriteGroupStep,
     ) -> Result<(), Violation> {
         if self.nodes[node].incarnation != incarnation {
@@ -230,25 +258,26 @@ impl World {
             return Ok(());
         };
         // A disk error has discarded the in-flight groups.
-        let Some(mut group) = running.write_group_for_step(step).take() else {
+        let Some(mut group) = running.groups_in_flight.remove(&id) else {
             return Ok(());
         };
-        let mark_first = group.writes_mark_before_data;
+        let entry_first = group.writes_entry_before_data;
         let done = match step {
             WriteGroupStep::All => {
-                let written = write_group_data_or_mark(&group.io, false)
-                    .and_then(|()| write_group_data_or_mark(&group.io, true));
+                let written = write_data_or_entry(&group.io, false)
+                    .and_then(|()| write_data_or_entry(&group.io, true));
                 match written {
-                    Ok(()) => self.flush(node, &group.io)?.map(|()| None),
+                    Ok(()) => self.flush(node, id, &group.io)?.map(|()| None),
                     Err(error) => Err(error),
                 }
             }
-            WriteGroupStep::FirstWrite => write_group_data_or_mark(&group.io, mark_first)
+            WriteGroupStep::FirstWrite => write_data_or_entry(&group.io, entry_first)
                 .map(|()| Some(WriteGroupStep::SecondWrite)),
-            WriteGroupStep::SecondWrite => write_group_data_or_mark(&group.io, !mark_first)
-                .map(|()| Some(WriteGroupStep::Flush)),
+            WriteGroupStep::SecondWrite => {
+                write_data_or_entry(&group.io, !entry_first).map(|()| Some(WriteGroupStep::Flush))
+            }
             WriteGroupStep::Flush => self
-                .flush(node, &group.io)?
+                .flush(node, id, &group.io)?
                 .map(|()| Some(WriteGroupStep::Report)),
             WriteGroupStep::Report => Ok(None),
         };
@@ -259,19 +288,20 @@ impl World {
         match done {
             Ok(Some(WriteGroupStep::Flush)) => {
                 group.is_written = true;
-                running.group_being_written = Some(group);
-                self.begin_flush_and_next_io(node);
+                running.groups_in_flight.insert(id, group);
+                self.schedule_write_group_step(node, id, WriteGroupStep::Flush);
+                self.start_io_during_flush(node);
             }
             Ok(Some(step)) => {
-                *running.write_group_for_step(step) = Some(group);
-                self.schedule_write_group_step(node, step);
+                running.groups_in_flight.insert(id, group);
+                self.schedule_write_group_step(node, id, step);
             }
             Ok(None) => {
                 let result = Ok(());
                 self.deliver_input(node, Input::GroupDone { group, result });
             }
             Err(error) => {
-                (running.group_being_written, running.group_being_flushed) = (None, None);
+                running.groups_in_flight.clear();
                 let result = Err(error);
                 self.on_disk_error(node, Input::GroupDone { group, result });
             }
@@ -279,7 +309,7 @@ impl World {
         Ok(())
     }
 
-    fn schedule_write_group_step(&mut self, node: usize, step: WriteGroupStep) {
+    fn schedule_write_group_step(&mut self, node: usize, id: u64, step: WriteGroupStep) {
         let incarnation = self.nodes[node].incarnation;
         let mut at = self.now + self.disk_delay(node) / 2;
         if matches!(step, WriteGroupStep::Flush) {
@@ -290,63 +320,56 @@ impl World {
             Event::Group {
                 node,
                 incarnation,
+                id,
                 step,
             },
         );
     }
 
-    /// Starts flushing the written group unless the previous flush is still running, and then
-    /// starts the writer's next I/O.
-    fn begin_flush_and_next_io(&mut self, node: usize) {
+    /// Starts the writer's next I/O, if it has waited for the writes that have just completed.
+    fn start_io_during_flush(&mut self, node: usize) {
         let Some(mut running) = self.nodes[node].running_state.take() else {
             return;
         };
-        if self.begin_flush(node, &mut running) && running.is_alive() {
+        if running.notify_if_groups_written() && running.is_alive() {
             self.start_io(node, &mut running);
         }
         self.nodes[node].running_state = Some(running);
     }
 
-    /// Starts flushing the written group unless the previous flush is still running. Returns
-    /// whether the next group can be written, which is left to the caller.
-    pub(crate) fn begin_flush(&mut self, node: usize, running: &mut RunningNode) -> bool {
-        if running.group_being_flushed.is_none()
-            && let Some(group) = running
-                .group_being_written
-                .take_if(|group| group.is_written)
-        {
-            running.group_being_flushed = Some(group);
-            self.schedule_write_group_step(node, WriteGroupStep::Flush);
-        }
-        let is_written = running.group_being_written.is_none();
-        if is_written {
-            running.log_writer.on_group_written();
-        }
-        is_written
-    }
-
-    fn flush(&mut self, node: usize, io: &GroupIo<SimDisk>) -> Result<io::Result<()>, Violation> {
+    fn flush(
+        &mut self,
+        node: usize,
+        id: u64,
+        io: &GroupIo<SimDisk>,
+    ) -> Result<io::Result<()>, Violation> {
         let is_skipped = self.scenario.has_planted_bug(Mutant::FlushSkipped);
         let result = if is_skipped {
             Ok(())
         } else {
             io.file.sync_data()
         };
-        if result.is_ok() {
-            let running = self.nodes[node].running_state.as_mut();
-            let background = running.map(|running| &mut running.background_thread);
-            match background.filter(|background| background.is_rename_pending()) {
-                Some(background) => {
-                    background.data_awaiting_segment_rename = Some(io.data.to_vec())
+        if result.is_ok()
+            && let Some(running) = &mut self.nodes[node].running_state
+            && let Some(batches) = running.unchecked_groups.get_mut(&id)
+        {
+            *batches = Some(written_batches(io));
+            while let Some(first) = running.unchecked_groups.first_entry()
+                && first.get().is_some()
+            {
+                let batches = first.remove().expect("the group is flushed");
+                if running.background_thread.is_rename_pending() {
+                    running.background_thread.data_awaiting_segment_rename = Some(batches);
+                } else {
+                    self.checkers.durability_by_node[node].on_flush(&batches)?;
                 }
-                None => self.checkers.durability_by_node[node].on_flush(&io.data)?,
             }
         }
         self.trace.record_event(
             self.now,
             node,
             "has flushed its segment from byte {a} on",
-            io.data_position,
+            io.writes().next().map_or(0, |write| write.position),
             u64::from(result.is_ok()),
         );
         Ok(result)
@@ -530,15 +553,30 @@ impl World {
     }
 }
 
-fn write_group_data_or_mark(io: &GroupIo<SimDisk>, is_mark: bool) -> io::Result<()> {
-    let (buf, position) = if is_mark {
-        (&io.mark, io.mark_position)
-    } else {
-        (&io.data, io.data_position)
+/// Returns the bytes that a group has written for its own batches, to the journal or in place.
+fn written_batches(io: &GroupIo<SimDisk>) -> Vec<u8> {
+    let entry = io
+        .entry
+        .as_ref()
+        .and_then(|entry| WholeEntry::decode(&entry.blocks));
+    let whole = entry.expect("a group has a whole entry");
+    match &io.data {
+        Some(data) => {
+            data.blocks[(whole.entry.mark.start_position - data.position) as usize..].to_vec()
+        }
+        None => whole
+            .batches()
+            .expect("a small group's entry has its batches"),
+    }
+}
+
+fn write_data_or_entry(io: &GroupIo<SimDisk>, is_entry: bool) -> io::Result<()> {
+    let Some(write) = (if is_entry { &io.entry } else { &io.data }) else {
+        return Ok(());
     };
     // The real ring driver would retry a short write.
-    match io.file.write_at(buf, position)? {
-        written if written == buf.len() => Ok(()),
+    match io.file.write_at(&write.blocks, write.position)? {
+        written if written == write.blocks.len() => Ok(()),
         _ => Err(io::Error::from(io::ErrorKind::WriteZero)),
     }
 }

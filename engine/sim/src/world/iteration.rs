@@ -177,7 +177,8 @@ impl World {
         // A disk that failed is not tried again, and the log writer does not run during a hold.
         let may_write = running.is_alive() && running.member.write_hold_deadline().is_none();
         let room = running.full_disk_retry_at.filter(|_| may_write);
-        [member, room].into_iter().flatten().min()
+        let settle = running.settle_at.filter(|_| may_write);
+        [member, room, settle].into_iter().flatten().min()
     }
 
     fn handle_input(
@@ -252,14 +253,15 @@ impl World {
                 replica.on_request_failed(now, from, id, failure);
             }
             Input::GroupDone { group, result } => {
+                let is_commit = group.io.batch_bytes() > 0;
                 let outcome = running.log_writer.on_group_done(group.io, result);
-                if let Ok(Some(LogEvent::Flushed(_))) = outcome {
+                if is_commit && let Ok(Some(LogEvent::Flushed(_))) = outcome {
                     running
                         .member
                         .record_flush_duration(self.now - group.started_at);
                 }
                 if outcome.is_ok() {
-                    self.begin_flush(node, running);
+                    running.notify_if_groups_written();
                 }
                 self.on_log_io_result(node, running, outcome);
             }

@@ -47,7 +47,7 @@ use std::sync::Arc;
 /// The next I/O step of a write group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteGroupStep {
-    /// Both writes, the flush and the completion as one atomic step.
+    /// The writes, the flush and the completion as one atomic step.
     All,
     FirstWrite,
     SecondWrite,
@@ -149,10 +149,14 @@ pub(crate) struct RunningNode {
     pub(crate) inbox: VecDeque<Input>,
     /// The time of the node's next timer, if one is known.
     pub(crate) next_timer_at: Option<Nanos>,
-    /// The write group that is being written or is waiting for its flush.
-    pub(crate) group_being_written: Option<Box<WriteGroupInFlight>>,
-    /// The write group that is being flushed.
-    pub(crate) group_being_flushed: Option<Box<WriteGroupInFlight>>,
+    /// The requests to the active segment that are in flight, by the order of their start.
+    pub(crate) groups_in_flight: BTreeMap<u64, Box<WriteGroupInFlight>>,
+    pub(crate) started_group_count: u64,
+    /// The groups that the durability checker has not seen yet, each with its batches once it is
+    /// flushed. A group counts only after all earlier ones.
+    pub(crate) unchecked_groups: BTreeMap<u64, Option<Vec<u8>>>,
+    /// The time at which to put the batches of the journal in their place.
+    pub(crate) settle_at: Option<Nanos>,
     pub(crate) background_thread: BackgroundThread,
     /// The unanswered Produce requests, by batch id.
     pub(crate) pending_produces: BTreeMap<OpId, PendingProduce>,
@@ -173,8 +177,8 @@ pub(crate) struct RunningNode {
 pub(crate) struct WriteGroupInFlight {
     pub(crate) io: GroupIo<SimDisk>,
     pub(crate) started_at: Nanos,
-    pub(crate) writes_mark_before_data: bool,
-    /// Whether both the data and the mark have been written.
+    pub(crate) writes_entry_before_data: bool,
+    /// Whether all writes have completed.
     pub(crate) is_written: bool,
 }
 
@@ -183,7 +187,7 @@ impl From<GroupIo<SimDisk>> for WriteGroupInFlight {
         Self {
             io,
             started_at: 0,
-            writes_mark_before_data: false,
+            writes_entry_before_data: false,
             is_written: false,
         }
     }
@@ -603,6 +607,9 @@ impl Node {
         let mut service = client_service(scenario, self.id, seed, guard);
         service.sync_access_control(now, &mut replica);
         let member = Member::new(replica, service);
+        let mut writer = writer;
+        writer.set_journal_depth(scenario.journal_depth());
+        writer.plant_bug(scenario.mutant);
         self.running_state = Some(Box::new(RunningNode::new(member, writer, access_control)));
         Ok(())
     }
@@ -704,8 +711,10 @@ impl RunningNode {
             state_machine_runtime: None,
             inbox: VecDeque::new(),
             next_timer_at: None,
-            group_being_written: None,
-            group_being_flushed: None,
+            groups_in_flight: BTreeMap::new(),
+            started_group_count: 0,
+            unchecked_groups: BTreeMap::new(),
+            settle_at: None,
             background_thread: BackgroundThread::default(),
             pending_produces: BTreeMap::new(),
             pending_fetches: BTreeMap::new(),

@@ -110,6 +110,7 @@ pub(crate) fn recover_log_end_offset(disk: SimDisk, scenario: &Scenario) -> Resu
 pub(crate) fn log_config(scenario: &Scenario) -> LogConfig {
     LogConfig {
         segment_bytes: scenario.segment_bytes,
+        journal_bytes: scenario.journal_bytes(),
         group_bytes_max: scenario.group_bytes_max,
         // Clock jumps of up to a day must not make one replica expire a producer that the others
         // still track.

@@ -7,6 +7,7 @@ use crate::segment::BLOCK_BYTES;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Default)]
@@ -258,19 +259,32 @@ impl Inode {
     }
 
     pub(super) fn flush(&mut self) {
-        let mut doomed: Vec<FileChange> = Vec::new();
+        self.flush_changes(|_| true);
+    }
+
+    pub(super) fn flush_range(&mut self, range: Range<usize>) {
+        self.flush_changes(|kind| match kind {
+            FileChangeKind::Write { at, data } => {
+                range.start <= *at && at + data.len() <= range.end
+            }
+            FileChangeKind::SetLen(_) => true,
+        });
+    }
+
+    fn flush_changes(&mut self, is_covered: impl Fn(&FileChangeKind) -> bool) {
+        let mut left: Vec<FileChange> = Vec::new();
         for change in std::mem::take(&mut self.unflushed_changes) {
-            if change.has_failed_flush {
-                doomed.push(change);
+            if change.has_failed_flush || !is_covered(&change.kind) {
+                left.push(change);
                 continue;
             }
             change.kind.apply(&mut self.durable_content);
-            let older = doomed.into_iter();
-            doomed = older
+            let older = left.into_iter();
+            left = older
                 .flat_map(|old| old.parts_not_overwritten(&change.kind))
                 .collect();
         }
-        self.unflushed_changes = doomed;
+        self.unflushed_changes = left;
     }
 
     /// Marks pending writes as having failed to flush, so that later flushes skip them.

@@ -1,66 +1,35 @@
-//! Builds write groups and their marks for the active segment.
+//! Builds the writes to the active segment: groups, placements and their records.
 //!
-//! Direct I/O writes whole blocks, but batches are packed without padding. Each group therefore
-//! rewrites the segment's partial last block (the *tail*) with the same bytes:
+//! A **small** group is written only to the journal, in blocks that no other group touches. So it
+//! needs one write, and need not wait for the previous group. A later **placement** writes many
+//! such groups to their place at once. A **large** group would cost too much to write twice. It
+//! goes to its place directly, together with an entry that has its checksums, and takes along the
+//! small groups before it.
 //!
-//! ```text
-//! | tail of earlier groups | batch | batch | ... | zeros |
-//! ^ block boundary                                       ^ block boundary
-//! ```
+//! Each write in place pads its last block with zeros, and the next one overwrites them. So two of
+//! them are never in flight together: a large group waits for a running placement.
 //!
-//! While one group is in flight, batches are copied into the next and full blocks are checksummed,
-//! so the next write can start as soon as the disk is free. This is the writer's only copy of a
-//! batch. Three buffers are reused, so only an oversized batch allocates.
-//! `engine/node/tests/node/allocations.rs` checks that the path from append to fsync stays free of
-//! allocations.
+//! While groups are in flight, batches are copied into the next one and its full blocks are
+//! checksummed, so that its write can start as soon as the disk is free.
 
-use super::{Entry, InFlightIo, LogWriter, QueuedBatch, SubmittedWriteGroup};
+use super::journal_cursor::Boundary;
+use super::{Entry, ForegroundJob, Io, LogWriter, WriterState};
 use crate::disk::Disk;
-use crate::log::in_place::OpenSegment;
-use crate::log::index_file::IndexBuilder;
-use crate::log::seal::SealPoint;
-use crate::log::write_group::{GroupIo, GroupLocation, WriteGroupSummary};
-use crate::segment::{BLOCK_BYTES, SegmentLayout, round_down_to_block};
-use quorate_format::{GroupSums, MARK_BYTES, Mark, RunningChecksums};
-use quorate_raft::{Offset, OffsetAndEpoch};
-use quorate_ring::AlignedBuf;
-use std::mem;
+use crate::log::write_group::{BlockWrite, GroupIo, GroupLocation};
+use crate::segment::BLOCK_BYTES;
+use quorate_format::{
+    EntryBody, GroupSums, JournalEntry, Mark, RunningChecksums, journal_blocks_for_batches,
+};
+use quorate_raft::{Mutant, Offset, OffsetAndEpoch};
 use std::sync::Arc;
 
-/// The segment that currently receives appends.
-#[derive(Debug)]
-pub(super) struct ActiveSegment<D: Disk> {
-    pub(super) base_offset: Offset,
-    pub(super) file: Arc<D::File>,
-    pub(super) layout: SegmentLayout,
-    /// The file position up to which the segment was zero-filled. The rest is allocated but
-    /// unwritten.
-    zero_filled_end: u64,
-    /// The file position past which no batch may extend.
-    write_position_max: u64,
-    /// The file position where the last write group ends.
-    pub(super) write_position: u64,
-    /// The file position up to which data is durable. Equals `write_position` when no write is in
-    /// flight.
-    pub(super) durable_position: u64,
-    /// The content of the segment's partly filled last block. Direct I/O writes whole blocks, so
-    /// the next write must repeat these bytes.
-    partial_last_block: Vec<u8>,
-    partial_block_location: Option<PartialBlockLocation>,
-    /// The sequence number of the next write group.
-    next_write_sequence: u64,
-    pub(super) indexes: IndexBuilder,
-}
-
-/// The write group being filled: the segment's partial last block followed by queued batches.
+/// The write group being filled. Its batches are in the open buffer, and still in the queue.
 #[derive(Debug, Default)]
 pub(super) struct WriteGroupBuilder {
-    buf: Option<AlignedBuf>,
-    /// The index up to which the unused part of `buf` is known to contain zeros.
-    zero_filled_end: usize,
     batch_count: usize,
     /// The total size of the batches copied so far.
     bytes: usize,
+    running_checksums: RunningChecksums,
 }
 
 impl WriteGroupBuilder {
@@ -71,215 +40,220 @@ impl WriteGroupBuilder {
     pub(super) fn batch_count(&self) -> usize {
         self.batch_count
     }
-}
 
-/// Reusable write buffers. Three hold batches (two in flight and one being filled), and two hold
-/// recovery metadata.
-#[derive(Debug)]
-pub(super) struct WriteBufferPool {
-    data_buffers: Vec<AlignedBuf>,
-    recovery_mark_buffers: Vec<AlignedBuf>,
-    /// Running checksums of the write group being filled.
-    running_checksums: RunningChecksums,
-    /// The capacity of each data buffer. A larger batch gets a temporary buffer of its own.
-    buffer_bytes: usize,
-}
-
-impl WriteBufferPool {
-    pub(super) fn new(group_bytes_max: usize) -> Self {
-        // The worst case is a full group after an almost full tail block.
-        let buffer_bytes = group_bytes_max + BLOCK_BYTES;
-        let mut data = [(); 3].map(|()| AlignedBuf::contiguous(buffer_bytes));
-        // Touch every page now, so that no commit waits for a page fault.
-        data.iter_mut().for_each(|buffer| buffer.fill(0));
-        Self {
-            buffer_bytes: data[0].capacity(),
-            data_buffers: data.into(),
-            recovery_mark_buffers: vec![
-                AlignedBuf::zeroed(MARK_BYTES),
-                AlignedBuf::zeroed(MARK_BYTES),
-            ],
-            running_checksums: RunningChecksums::default(),
-        }
-    }
-
-    pub(super) fn data_buffers_mut(&mut self) -> impl Iterator<Item = &mut AlignedBuf> {
-        self.data_buffers.iter_mut()
-    }
-
-    fn take_data_buffer(&mut self, bytes: usize) -> AlignedBuf {
-        if bytes > self.buffer_bytes {
-            return AlignedBuf::zeroed(bytes);
-        }
-        self.data_buffers
-            .pop()
-            .expect("three groups have a buffer each")
-    }
-
-    fn recycle_data_buffer(&mut self, data: AlignedBuf) {
-        if data.capacity() == self.buffer_bytes {
-            self.data_buffers.push(data);
-        }
-    }
-
-    pub(super) fn recycle_buffers(&mut self, data: AlignedBuf, mark: AlignedBuf) {
-        self.recycle_data_buffer(data);
-        self.recovery_mark_buffers.push(mark);
+    fn clear(&mut self) {
+        (self.batch_count, self.bytes) = (0, 0);
+        self.running_checksums.clear();
     }
 }
 
-/// The location of the segment's partial last block in the previous write group's buffer.
-#[derive(Debug)]
-struct PartialBlockLocation {
-    buffer_address: usize,
-    block_start: usize,
-    /// The end of the zeroed region that follows the data in the buffer.
-    zero_filled_end: usize,
+/// A journal entry that was handed to the I/O driver, and whose group has not been reported yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SubmittedGroup {
+    pub sequence: u64,
+    pub location: GroupLocation,
+    pub end: OffsetAndEpoch,
+    pub next_sequence: u64,
+    /// What the entry calls placed.
+    pub recorded: Boundary,
+    pub batch_count: u64,
+    pub is_large: bool,
+    /// Whether the group is durable, and waits only for earlier groups or its segment's name.
+    pub is_done: bool,
 }
 
-impl PartialBlockLocation {
-    /// Moves the partial block, which holds `bytes` of data, to the start of `buf`. Returns the end
-    /// of the zeroed region after it.
-    fn move_to_buffer_start(&self, buf: &mut [u8], bytes: usize) -> usize {
-        if self.block_start > 0 {
-            buf.copy_within(self.block_start..self.block_start + BLOCK_BYTES, 0);
-            buf[self.block_start..self.block_start + bytes].fill(0);
-        }
-        if self.block_start <= BLOCK_BYTES {
-            self.zero_filled_end
-        } else {
-            BLOCK_BYTES
-        }
+impl SubmittedGroup {
+    pub(super) fn bytes(&self) -> usize {
+        (self.location.end_position - self.location.position) as usize
     }
 }
 
 impl<D: Disk> LogWriter<D> {
-    /// Finishes the current write group with all queued batches that fit, and marks it in flight.
-    pub(super) fn finish_write_group(&mut self) -> GroupIo<D> {
+    /// Returns a write of the queued batches, the first of which must be ready for the active
+    /// segment. Returns `None` if the group must wait for I/O that is in flight.
+    pub(super) fn start_write_group(&mut self) -> Option<Io<D>> {
+        let groups = self.submitted_groups.iter();
+        let in_flight = groups.filter(|group| group.batch_count > 0).count();
+        let is_below_depth = in_flight < self.journal_depth;
+        // Only a full group is worth starting during the previous flush. A smaller one waits, so
+        // that more batches can share its flush.
+        let may_be_large = in_flight == 0
+            || in_flight == 1
+                && self.are_groups_written
+                && self.queue.bytes() >= self.config.group_bytes_max;
+        if !is_below_depth && !may_be_large {
+            return None;
+        }
         self.buffer_queued_batches();
-        let WriteGroupBuilder {
-            buf,
-            zero_filled_end,
-            batch_count,
-            bytes,
-        } = mem::take(&mut self.next_write_group);
-        let mut data = buf.expect("the first batch fits");
-        let start = self.active_segment.write_position;
-        let prefix = self.active_segment.partial_last_block.len();
-        data.set_len(prefix + bytes);
-        if data.len() > zero_filled_end {
-            data[prefix + bytes..].fill(0);
-        }
-        let end = self.dequeue_and_index_batches(batch_count);
-        let mark = self.encode_recovery_mark(&data[..prefix + bytes], end);
-        let sequence = self.active_segment.next_write_sequence;
-        let end_position = start + bytes as u64;
-        self.active_segment
-            .advance_write_position(end_position, &data, zero_filled_end);
-        if data.len() > self.buffers.buffer_bytes {
-            // This buffer will be freed, and another one may get its address.
-            self.active_segment.partial_block_location = None;
-        }
-        let group = SubmittedWriteGroup { sequence, bytes };
-        self.in_flight_io = match self.in_flight_io {
-            InFlightIo::Group { group: first, .. } => InFlightIo::TwoGroups(first, group),
-            _ => InFlightIo::Group {
-                group,
-                is_flushing: false,
-            },
+        assert!(self.next_write_group.bytes > 0, "the first batch fits");
+        let (needed, may_start) = if self.is_next_group_large() {
+            (1, may_be_large && !self.is_placing)
+        } else {
+            (
+                journal_blocks_for_batches(self.next_write_group.bytes),
+                is_below_depth,
+            )
         };
-        let base_offset = self.submitted_end.offset;
-        self.submitted_end = end;
-        GroupIo {
-            file: Arc::clone(&self.active_segment.file),
-            data_position: round_down_to_block(start),
-            data,
-            mark_position: self.active_segment.layout.recovery_mark_position(sequence),
-            mark,
-            summary: WriteGroupSummary {
-                sequence,
-                generation: self.generation,
-                end_offset: end.offset,
-                end_epoch: end.epoch,
-                batch_count: batch_count as u64,
-                location: GroupLocation {
-                    segment_base: self.active_segment.base_offset,
-                    base_offset,
-                    position: start,
-                    end_position,
-                },
-            },
+        if !may_start {
+            return None;
         }
+        let blocks = self.find_room_in_journal(needed)?;
+        self.are_groups_written = false;
+        Some(self.submit_next_group(blocks))
     }
 
-    /// Copies queued batches into the buffer for the next write.
+    /// Returns a placement, or an entry that records one, if either is due.
+    pub(super) fn next_journal_upkeep(&mut self) -> Option<Io<D>> {
+        // Until the rename, a crash leaves the file as the spare, which must have at most one
+        // group.
+        if self.is_renaming_segment || self.foreground_job == Some(ForegroundJob::Exclusive) {
+            return None;
+        }
+        // A group would record the placement too, so this entry is only for a log that has none.
+        if self.submitted_groups.is_empty() && self.active_segment.journal.is_record_due() {
+            self.next_write_group.clear();
+            if let Some(blocks) = self.find_room_in_journal(1) {
+                return Some(self.submit_next_group(blocks));
+            }
+        }
+        let journal = &self.active_segment.journal;
+        let is_leaving_segment = || {
+            self.needs_new_segment() || self.state == WriterState::Closing && self.queue.len() == 0
+        };
+        let is_due = journal.is_placement_due()
+            || journal.is_half_used() && !self.planted_bug.is(Mutant::JournalReusedEarly)
+            || journal.has_unwritten_batches() && is_leaving_segment();
+        if !is_due || self.is_placing || self.submitted_groups.iter().any(|group| group.is_large) {
+            return None;
+        }
+        // The placement's zero padding overwrites the start of the next group.
+        self.next_write_group.clear();
+        self.is_placing = true;
+        Some(Io::Group(GroupIo {
+            file: Arc::clone(&self.active_segment.file),
+            data: Some(self.take_unwritten_batches()),
+            entry: None,
+            sequence: None,
+            batch_bytes: 0,
+        }))
+    }
+
+    fn is_next_group_large(&self) -> bool {
+        journal_blocks_for_batches(self.next_write_group.bytes)
+            > self.active_segment.layout.small_group_blocks_max()
+    }
+
+    /// Returns the length of the next group's entry, whose content takes `needed` blocks. If the
+    /// ring has no room for it, asks for the placement that makes room and returns `None`.
+    fn find_room_in_journal(&mut self, needed: u64) -> Option<u64> {
+        let active = &mut self.active_segment;
+        let blocks = (active.layout).entry_blocks(active.journal.submitted.sequence, needed);
+        if (active.journal).has_room(blocks, self.next_write_group.bytes > 0)
+            || self.planted_bug.is(Mutant::JournalReusedEarly)
+        {
+            return Some(blocks);
+        }
+        active.journal.settle();
+        None
+    }
+
+    /// Finishes the next group, which may be empty, with an entry of `blocks`.
+    fn submit_next_group(&mut self, blocks: u64) -> Io<D> {
+        let WriteGroupBuilder {
+            batch_count, bytes, ..
+        } = self.next_write_group;
+        let is_large = self.is_next_group_large();
+        let end = self.dequeue_and_index_batches(batch_count);
+        let active = &self.active_segment;
+        let Boundary { position, sequence } = active.journal.submitted;
+        let group = SubmittedGroup {
+            sequence,
+            location: GroupLocation {
+                segment_base: active.base_offset,
+                base_offset: self.submitted_end.offset,
+                position,
+                end_position: position + bytes as u64,
+            },
+            end,
+            next_sequence: sequence + blocks,
+            recorded: active.journal.recordable(),
+            batch_count: batch_count as u64,
+            is_large,
+            is_done: false,
+        };
+        let entry = self.encode_entry(&group);
+        self.active_segment.journal.submitted = Boundary {
+            position: group.location.end_position,
+            sequence: group.next_sequence,
+        };
+        self.submitted_end = end;
+        self.submitted_groups.push_back(group);
+        self.next_write_group.clear();
+        Io::Group(GroupIo {
+            file: Arc::clone(&self.active_segment.file),
+            data: is_large.then(|| self.take_unwritten_batches()),
+            entry: Some(entry),
+            sequence: Some(sequence),
+            batch_bytes: bytes,
+        })
+    }
+
+    /// Returns the write that puts all submitted batches in their place.
+    fn take_unwritten_batches(&mut self) -> BlockWrite {
+        let active = &mut self.active_segment;
+        let write = BlockWrite {
+            position: active.buffer_position(),
+            blocks: self.buffers.take_open_buffer(active.buffered_bytes()),
+        };
+        active.journal.written = active.journal.submitted;
+        write
+    }
+
+    /// Copies queued batches into the next write group.
     ///
-    /// Stops when the buffer or the segment is full. Also stops at a batch that must wait for a
+    /// Stops when the group or the segment is full. Also stops at a batch that must wait for a
     /// state file update, such as the first batch of a new epoch.
     pub(super) fn buffer_queued_batches(&mut self) {
         // The segment is about to change.
-        if matches!(self.in_flight_io, InFlightIo::Checkpoint | InFlightIo::Job) {
+        if self.foreground_job.is_some() {
             return;
         }
         let Some(epoch) = self.epochs.last() else {
             return;
         };
+        let start = self.active_segment.buffered_bytes();
         while let Some(Entry::Batch(batch)) = self.queue.get(self.next_write_group.batch_count) {
-            let at = self.active_segment.partial_last_block.len() + self.next_write_group.bytes;
-            let end = at + batch.bytes.len();
-            let bytes = self.next_write_group.bytes + batch.bytes.len();
-            let is_full =
-                self.next_write_group.batch_count > 0 && bytes > self.config.group_bytes_max;
-            if is_full
+            let before = self.next_write_group.bytes;
+            let bytes = before + batch.bytes.len();
+            if before > 0 && bytes > self.config.group_bytes_max
                 || batch.epoch > epoch
                 || !self.log_format_allows_batch(batch)
-                || !self
-                    .active_segment
-                    .has_space_for_batch(batch, self.next_write_group.bytes)
+                || !self.active_segment.has_space_for_batch(batch, before)
             {
                 break;
             }
-            let buf = self.next_write_group.buf.get_or_insert_with(|| {
-                let mut buf = self.buffers.take_data_buffer(end);
-                buf.set_len(buf.capacity());
-                let kept = self
-                    .active_segment
-                    .partial_block_location
-                    .take()
-                    .filter(|kept| kept.buffer_address == buf.as_ptr().addr());
-                match kept {
-                    Some(kept) => {
-                        self.next_write_group.zero_filled_end =
-                            kept.move_to_buffer_start(&mut buf, at)
-                    }
-                    None => buf[..at].copy_from_slice(&self.active_segment.partial_last_block),
-                }
-                buf
-            });
-            buf[at..end].copy_from_slice(&batch.bytes);
-            // At once, while it is in the processor's cache.
-            let prefix = self.active_segment.partial_last_block.len();
-            self.buffers
-                .running_checksums
-                .add_filled_blocks(&buf[..end], prefix);
+            self.buffers.append(start + before, &batch.bytes);
             self.next_write_group.batch_count += 1;
-            self.next_write_group.bytes += batch.bytes.len();
+            self.next_write_group.bytes = bytes;
+            if self.is_next_group_large() {
+                // At once, while it is in the processor's cache.
+                let prefix = start % BLOCK_BYTES;
+                let data = &self.buffers.open[start - prefix..start + bytes];
+                (self.next_write_group.running_checksums).add_filled_blocks(data, prefix);
+            }
         }
     }
 
     /// Discards the partly filled write group if any of its batches were dropped from the queue.
     pub(super) fn reset_write_group_if_truncated(&mut self) {
         if self.next_write_group.batch_count > self.queue.len() {
-            let WriteGroupBuilder { buf, .. } = mem::take(&mut self.next_write_group);
-            buf.into_iter()
-                .for_each(|buf| self.buffers.recycle_data_buffer(buf));
-            self.buffers.running_checksums.clear();
+            self.next_write_group.clear();
         }
     }
 
     /// Removes the first `count` batches from the queue and indexes them. Returns where they end.
     fn dequeue_and_index_batches(&mut self, count: usize) -> OffsetAndEpoch {
-        let mut position = self.active_segment.write_position;
+        let mut position = self.active_segment.write_position();
         let mut end = self.submitted_end;
         self.queue.remove_batches(count, |batch| {
             let last = Offset(batch.end_offset.0 - 1);
@@ -291,106 +265,48 @@ impl<D: Disk> LogWriter<D> {
         end
     }
 
-    /// Encodes the recovery metadata ([`Mark`]) for a write of `data`, whose last batch ends at
-    /// `end`.
-    fn encode_recovery_mark(&mut self, data: &[u8], end: OffsetAndEpoch) -> AlignedBuf {
-        let mut block = self
-            .buffers
-            .recovery_mark_buffers
-            .pop()
-            .expect("two groups at a time");
+    /// Encodes the journal entry of `group`, whose batches are the last in the open buffer.
+    fn encode_entry(&mut self, group: &SubmittedGroup) -> BlockWrite {
         let active = &self.active_segment;
-        let mark = Mark {
-            segment_base: active.base_offset,
-            sequence: active.next_write_sequence,
-            durable_position: active.durable_position,
-            durable_offset: self.flushed_end.offset,
-            durable_epoch: self.flushed_end.epoch,
-            start_position: active.write_position,
-            end_position: active.write_position
-                + (data.len() - active.partial_last_block.len()) as u64,
-            end_offset: end.offset,
-            end_epoch: end.epoch,
-            sums: GroupSums::default(),
+        let entry = JournalEntry {
+            mark: Mark {
+                segment_base: active.base_offset,
+                sequence: group.sequence,
+                durable_position: active.journal.durable.position,
+                durable_offset: self.flushed_end.offset,
+                durable_epoch: self.flushed_end.epoch,
+                start_position: group.location.position,
+                end_position: group.location.end_position,
+                end_offset: group.end.offset,
+                end_epoch: group.end.epoch,
+                sums: GroupSums::default(),
+            },
+            run_id: active.run_id,
+            blocks: group.next_sequence - group.sequence,
+            start_offset: group.location.base_offset,
+            durable_sequence: active.journal.durable.sequence,
+            placed_position: group.recorded.position,
         };
-        let sums = &mut self.buffers.running_checksums;
-        mark.encode_with_data_checksums(
+        let mut blocks = self.buffers.take_entry_buffer(entry.blocks);
+        let start = active.buffered_bytes();
+        let buffered = &self.buffers.open[..start + group.bytes()];
+        let body = if group.is_large {
+            EntryBody::ChecksumsOf {
+                data: &buffered[start - start % BLOCK_BYTES..],
+                running: &mut self.next_write_group.running_checksums,
+            }
+        } else {
+            EntryBody::Batches(&buffered[start..])
+        };
+        entry.encode(
             self.log_identity,
-            data,
-            active.partial_last_block.len(),
-            sums,
-            &mut block,
+            active.layout.journal_blocks(),
+            body,
+            &mut blocks,
         );
-        sums.clear();
-        block
-    }
-}
-
-impl<D: Disk> ActiveSegment<D> {
-    pub(super) fn new(segment: OpenSegment<D::File>) -> Self {
-        Self {
-            base_offset: segment.base_offset,
-            file: segment.preallocated_file.file,
-            layout: segment.preallocated_file.layout,
-            zero_filled_end: segment.preallocated_file.zero_filled_end,
-            write_position_max: segment.preallocated_file.layout.data_capacity_bytes(),
-            write_position: segment.write_position,
-            durable_position: segment.write_position,
-            partial_last_block: segment.partial_last_block,
-            partial_block_location: None,
-            next_write_sequence: segment.next_write_sequence,
-            indexes: segment.indexes,
+        BlockWrite {
+            position: active.layout.journal_position(group.sequence),
+            blocks,
         }
-    }
-
-    /// Returns whether `batch` fits in the segment after `group_bytes` of pending data. Its
-    /// relative offset must also fit in the 31 bits that Kafka's indexes allow.
-    pub(super) fn has_space_for_batch(&self, batch: &QueuedBatch, group_bytes: usize) -> bool {
-        let end = self.write_position + (group_bytes + batch.bytes.len()) as u64;
-        let relative = batch.end_offset.0 - self.base_offset.0;
-        end <= self.write_position_max && relative <= i64::from(i32::MAX)
-    }
-
-    /// Returns whether the next write group starts in zero-filled space.
-    pub(super) fn is_zero_filled(&self) -> bool {
-        self.write_position < self.zero_filled_end
-    }
-
-    /// Limits the segment to `bytes` more data, which forces an early roll.
-    pub(super) fn force_roll_after_bytes(&mut self, bytes: usize) {
-        self.write_position_max = self.write_position + bytes as u64;
-    }
-
-    /// Returns the number of bytes between the write position and the end of the file, including
-    /// the blocks reserved for recovery metadata.
-    pub(super) fn remaining_bytes(&self) -> u64 {
-        self.layout.file_bytes() - self.write_position
-    }
-
-    pub(super) fn seal_point(&self) -> SealPoint<D::File> {
-        SealPoint {
-            segment_base_offset: self.base_offset,
-            file: Some(Arc::clone(&self.file)),
-            position: self.write_position,
-        }
-    }
-
-    /// Advances the write position past a submitted group and saves its partial last block.
-    fn advance_write_position(&mut self, end_position: u64, data: &[u8], zeros_end: usize) {
-        self.write_position = end_position;
-        self.next_write_sequence += 1;
-        let rest = (end_position - round_down_to_block(end_position)) as usize;
-        let block_start = data.len() - BLOCK_BYTES;
-        self.partial_block_location = (rest > 0).then(|| PartialBlockLocation {
-            buffer_address: data.as_ptr().addr(),
-            block_start,
-            zero_filled_end: zeros_end.max(data.len()),
-        });
-        if block_start > 0 || rest == 0 {
-            self.partial_last_block.clear();
-        }
-        self.partial_last_block.extend_from_slice(
-            &data[block_start + self.partial_last_block.len()..block_start + rest],
-        );
     }
 }

@@ -1,9 +1,6 @@
 //! Applies the results of background jobs to the log writer.
 
-use super::{
-    ActiveSegment, DiskFullState, Epochs, InFlightIo, LogWriter, MaintenanceJob, SpareSegmentState,
-    WriterState,
-};
+use super::{DiskFullState, Epochs, LogWriter, MaintenanceJob, SpareSegmentState, WriterState};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
@@ -46,8 +43,7 @@ impl<D: Disk> LogWriter<D> {
             JobOutput::Rolled => {
                 self.is_renaming_segment = false;
                 self.maintenance.checkpointed_log_end = self.active_segment.base_offset;
-                let unnamed = self.group_awaiting_segment_rename.take();
-                return Ok(unnamed.map(|io| self.on_group_durable(io)));
+                return Ok(self.report_durable_groups());
             }
             JobOutput::NoRoom(why, undone) => return Ok(self.on_disk_full(why, undone)),
             main => return Ok(self.on_foreground_job_done(main)),
@@ -67,7 +63,7 @@ impl<D: Disk> LogWriter<D> {
     ) -> Option<LogEvent> {
         let is_from_trim_job = matches!(undone, DiskFullRetryState::Trim(_));
         match undone {
-            DiskFullRetryState::EpochCheckpoint => self.in_flight_io = InFlightIo::Nothing,
+            DiskFullRetryState::EpochCheckpoint => self.foreground_job = None,
             DiskFullRetryState::Trim(start) => {
                 self.maintenance.finish_job(MaintenanceJob::Trim);
                 self.maintenance.requested_log_start.get_or_insert(start);
@@ -108,10 +104,9 @@ impl<D: Disk> LogWriter<D> {
 
     fn on_foreground_job_done(&mut self, done: JobOutput<D>) -> Option<LogEvent> {
         assert!(
-            matches!(self.in_flight_io, InFlightIo::Job | InFlightIo::Checkpoint),
+            self.foreground_job.take().is_some(),
             "a job came back that was not in flight"
         );
-        self.in_flight_io = InFlightIo::Nothing;
         match done {
             JobOutput::EpochCheckpointWritten(epochs) => {
                 self.epochs = Epochs::from_stored(epochs);
@@ -165,14 +160,9 @@ impl<D: Disk> LogWriter<D> {
         self.generation = generation;
         self.stats.truncations += 1;
         if let Some(segment) = active {
-            assert_eq!(
-                self.next_write_group.batch_count(),
-                0,
-                "batches for the old log end"
-            );
             self.segments.retain(|base| *base < segment.base_offset);
             self.segments.push(segment.base_offset);
-            self.active_segment = ActiveSegment::new(segment);
+            self.activate_segment(segment);
             self.maintenance.checkpointed_log_end = end_offset;
         }
         self.flushed_end = OffsetAndEpoch::new(

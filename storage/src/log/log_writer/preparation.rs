@@ -52,7 +52,7 @@ impl<D: Disk> LogWriter<D> {
     pub(super) fn next_preallocation_step(&mut self) -> Option<Io<D>> {
         let is_urgent = self.is_preallocation_urgent();
         let is_ahead = matches!(&self.spare_segment, SpareSegmentState::Preparing(spare)
-            if spare.zero_filled_end() > self.active_segment.write_position);
+            if spare.zero_filled_end() > self.active_segment.write_position());
         if self.is_preallocation_done()
             || self.zero_fill_policy == ZeroFillPolicy::Yield && is_ahead && !is_urgent
         {
@@ -66,7 +66,7 @@ impl<D: Disk> LogWriter<D> {
         spare.skips_zero_fill = self.zero_fill_policy == ZeroFillPolicy::Skip
             || is_urgent && spare.zero_fill_bytes_left() > ZERO_FILL_STEP_BYTES_MAX;
         let in_step = spare.next_zero_fill_bytes(
-            self.active_segment.write_position,
+            self.active_segment.write_position(),
             self.active_segment.remaining_bytes(),
         );
         let bytes = if is_urgent || spare.skips_zero_fill {
@@ -86,7 +86,7 @@ impl<D: Disk> LogWriter<D> {
     pub(super) fn roll_to_zero_filled_segment(&mut self) {
         if !self.active_segment.is_zero_filled()
             && self.zero_fill_policy != ZeroFillPolicy::Skip
-            && self.active_segment.write_position > 0
+            && self.active_segment.write_position() > 0
             && matches!(&self.spare_segment, SpareSegmentState::Ready(spare)
                 if spare.is_fully_zero_filled())
         {

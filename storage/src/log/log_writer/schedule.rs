@@ -6,7 +6,8 @@
 //! a recovery point, trimming, sealing the previous segment, and preallocating the next.
 
 use super::{
-    Entry, InFlightIo, Io, LogWriter, MaintenanceJob, QueuedBatch, SpareSegmentState, WriterState,
+    Entry, ForegroundJob, Io, LogWriter, MaintenanceJob, QueuedBatch, SpareSegmentState,
+    WriterState,
 };
 use crate::disk::Disk;
 use crate::log::in_place::SegmentReopenRequest;
@@ -41,7 +42,7 @@ impl<D: Disk> LogWriter<D> {
                 } else if !self.log_format_allows_batch(batch) {
                     (!self.waits_for_room()).then(|| self.start_voter_set_format_upgrade())
                 } else if self.active_segment.has_space_for_batch(batch, 0) {
-                    Some(Io::Group(self.finish_write_group()))
+                    self.start_write_group()
                 } else {
                     self.start_segment_roll()
                 }
@@ -52,31 +53,25 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// Returns whether enough data is queued for a full-size write, which is worth starting during
-    /// the previous flush. A smaller write waits, so that more batches can share its flush.
-    pub(super) fn should_write_during_flush(&self) -> bool {
-        self.queue.bytes() >= self.config.group_bytes_max
-    }
-
     /// Returns a write of the queued batches, or `None` if the queue is empty or a background job
-    /// must run first. This lets a write overlap with a segment rename or a flush, which take about
-    /// as long.
+    /// must run first. This lets a write overlap with a segment rename or with other groups.
     pub(super) fn next_write_group_io(&mut self) -> Option<Io<D>> {
         let epoch = self.epochs.last()?;
         match self.queue.front() {
             Some(Entry::Batch(batch))
                 if batch.epoch <= epoch
+                    && !self.epochs.is_checkpoint_stale()
                     && self.log_format_allows_batch(batch)
                     && self.active_segment.has_space_for_batch(batch, 0) =>
             {
-                Some(Io::Group(self.finish_write_group()))
+                self.start_write_group()
             }
             _ => None,
         }
     }
 
     pub(super) fn start_exclusive_job(&mut self, kind: JobKind<D>) -> Io<D> {
-        self.in_flight_io = InFlightIo::Job;
+        self.foreground_job = Some(ForegroundJob::Exclusive);
         self.new_job_io(kind)
     }
 
@@ -92,7 +87,8 @@ impl<D: Disk> LogWriter<D> {
     /// checkpoints, but never with jobs that consume the preallocated segment or change the
     /// directory.
     pub(super) fn next_maintenance_job(&mut self) -> Option<Io<D>> {
-        let is_busy = self.is_renaming_segment || self.in_flight_io == InFlightIo::Job;
+        let is_busy =
+            self.is_renaming_segment || self.foreground_job == Some(ForegroundJob::Exclusive);
         if is_busy || self.is_maintenance_running() {
             return None;
         }
@@ -139,7 +135,7 @@ impl<D: Disk> LogWriter<D> {
             && self.has_spare()
             && self.unsealed_segment.is_none()
             && self.maintenance.requested_log_start.is_none()
-            && self.in_flight_io != InFlightIo::Checkpoint
+            && self.foreground_job != Some(ForegroundJob::Checkpoint)
     }
 
     /// Restricts a pending removal of old segments to those before the active segment. Removing the
@@ -164,7 +160,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     fn start_voter_set_format_upgrade(&mut self) -> Io<D> {
-        self.in_flight_io = InFlightIo::Checkpoint;
+        self.foreground_job = Some(ForegroundJob::Checkpoint);
         self.new_job_io(JobKind::NameVoters(self.log_identity))
     }
 
@@ -257,7 +253,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     fn write_epoch_checkpoint(&mut self, epochs: Vec<EpochStart>) -> Io<D> {
-        self.in_flight_io = InFlightIo::Checkpoint;
+        self.foreground_job = Some(ForegroundJob::Checkpoint);
         self.new_job_io(JobKind::WriteEpochCheckpoint(epochs))
     }
 
@@ -267,14 +263,13 @@ impl<D: Disk> LogWriter<D> {
         if self.is_maintenance_running() {
             return None;
         }
-        let layout =
-            SegmentLayout::with_data_capacity(self.config.segment_bytes.max(bytes as u64 + 4095));
+        let layout = self.config.segment_layout(bytes);
         let has_room = |found: SegmentLayout| found.data_capacity_bytes() >= bytes as u64;
         let next =
             SpareSegmentState::Preparing(SegmentPreallocation::new(layout, self.log_identity));
         match mem::replace(&mut self.spare_segment, next) {
             SpareSegmentState::Ready(spare) if has_room(spare.layout) => {
-                let usual = SegmentLayout::with_data_capacity(self.config.segment_bytes);
+                let usual = self.config.segment_layout(0);
                 self.spare_segment = SpareSegmentState::Preparing(SegmentPreallocation::new(
                     usual,
                     self.log_identity,
@@ -296,7 +291,7 @@ impl<D: Disk> LogWriter<D> {
             _ => 0,
         };
         // Recovery accepts only one unsealed segment before the last.
-        if self.unsealed_segment.is_some() {
+        if self.unsealed_segment.is_some() || !self.active_segment.journal.is_all_placed() {
             return None;
         }
         let spare = self.take_spare_segment(bytes)?;
@@ -314,7 +309,7 @@ impl<D: Disk> LogWriter<D> {
             return None;
         };
         let cuts = end_offset != self.flushed_end.offset;
-        if self.is_maintenance_running() {
+        if self.is_maintenance_running() || !self.active_segment.journal.is_all_placed() {
             return None;
         }
         if cuts && self.disk_full_state.is_some() && end_offset >= self.active_segment.base_offset {
@@ -344,7 +339,7 @@ impl<D: Disk> LogWriter<D> {
         let truncate = TruncateJob {
             segments: self.segments.clone(),
             active_segment_file: Arc::clone(&self.active_segment.file),
-            active_write_position: self.active_segment.write_position,
+            active_write_position: self.active_segment.sealed_length(),
             flushed_end: self.flushed_end.offset,
             end_offset,
             generation,
@@ -355,7 +350,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     pub(super) fn start_close(&mut self) -> Option<Io<D>> {
-        if self.is_maintenance_running() {
+        if self.is_maintenance_running() || !self.active_segment.journal.is_all_placed() {
             return None;
         }
         let close = CloseJob {

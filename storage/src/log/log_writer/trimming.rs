@@ -6,7 +6,6 @@ use crate::log::events::LogEvent;
 use crate::log::job::JobKind;
 use crate::log::shorten::{NextSegment, ReplaceWithSnapshotJob, TrimPrefixJob};
 use crate::log::spare::{SegmentPreallocation, SpareSegment, ZERO_FILL_STEP_BYTES_MAX};
-use crate::segment::SegmentLayout;
 use quorate_raft::{Generation, OffsetAndEpoch};
 use std::mem;
 
@@ -50,7 +49,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     pub(super) fn start_replace_with_snapshot(&mut self) -> Option<Io<D>> {
-        if self.is_maintenance_running() {
+        if self.is_maintenance_running() || self.is_placing {
             return None;
         }
         let Some(Entry::Replace {
@@ -62,7 +61,7 @@ impl<D: Disk> LogWriter<D> {
             unreachable!("a replacement is next");
         };
         self.unsealed_segment = None;
-        let layout = SegmentLayout::with_data_capacity(self.config.segment_bytes);
+        let layout = self.config.segment_layout(0);
         let next =
             SpareSegmentState::Preparing(SegmentPreallocation::new(layout, self.log_identity));
         let next_segment = match mem::replace(&mut self.spare_segment, next) {
@@ -93,7 +92,7 @@ impl<D: Disk> LogWriter<D> {
         active: SpareSegment<D::File>,
     ) -> LogEvent {
         self.segments = vec![at.offset];
-        self.active_segment = self.new_active_segment(at.offset, active);
+        self.activate_empty_segment(at.offset, active);
         self.epochs = Epochs::from_stored(Vec::new());
         self.generation = generation;
         self.log_start = at;

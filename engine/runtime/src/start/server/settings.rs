@@ -228,6 +228,7 @@ pub(super) fn log_config(config: &ServerConfig) -> LogConfig {
         dir: config.topic_dir(),
         topic_id: config.topic_id,
         segment_bytes: segment_bytes(config),
+        journal_bytes: None,
         group_bytes_max: config.group_bytes_max,
         index_interval_bytes: 4096,
         producers: config.producers,

@@ -1,0 +1,164 @@
+//! Tracks how far the active segment's batches have come, and which journal blocks are free.
+//!
+//! A small group passes these points in order. A large one is written and placed by its own write.
+//!
+//! ```text
+//! submitted -> durable in the journal -> written in place -> placed -> recorded
+//! ```
+//!
+//! Batches are *placed* once a flush has made them durable in their place, and *recorded* once a
+//! durable entry says so. Only then may the blocks of their entries be reused, because recovery
+//! looks for all other batches in the journal.
+//!
+//! Recording needs an entry, and so a free block. Every other entry therefore leaves room for one
+//! without batches. That one is written when everything is placed, and frees the whole ring.
+
+use crate::segment::SegmentLayout;
+
+/// A boundary between two write groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Boundary {
+    /// The file position where the earlier group's batches end.
+    pub position: u64,
+    /// The sequence number of the later group's entry.
+    pub sequence: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct JournalCursor {
+    layout: SegmentLayout,
+    pub submitted: Boundary,
+    pub durable: Boundary,
+    /// The end of the last write in place, which may be in flight.
+    pub written: Boundary,
+    placed: Boundary,
+    recorded: Boundary,
+    /// The file position up to which batches should be placed and recorded without further delay.
+    due_position: u64,
+}
+
+impl JournalCursor {
+    /// Starts after the durable entry `sequence`, which has no batches and records `position`.
+    pub(super) fn new(layout: SegmentLayout, position: u64, sequence: u64) -> Self {
+        let end = Boundary {
+            position,
+            sequence: sequence + layout.entry_blocks(sequence, 1),
+        };
+        Self {
+            layout,
+            submitted: end,
+            durable: end,
+            written: end,
+            placed: end,
+            recorded: Boundary { position, sequence },
+            due_position: position,
+        }
+    }
+
+    /// Returns what the next entry may call placed.
+    pub(super) fn recordable(&self) -> Boundary {
+        if self.placed.position >= self.durable.position {
+            self.durable
+        } else {
+            self.placed
+        }
+    }
+
+    /// Returns whether the ring has room for the next entry, which takes `blocks`.
+    pub(super) fn has_room(&self, blocks: u64, has_batches: bool) -> bool {
+        let mut end = self.submitted.sequence + blocks;
+        if has_batches || self.recordable() != self.submitted {
+            end += self.layout.entry_blocks(end, 1);
+        }
+        end <= self.recorded.sequence + self.layout.journal_blocks()
+    }
+
+    /// Notes that the entries up to `end` are durable, and that the last one has `recorded`.
+    pub(super) fn on_durable(&mut self, end: Boundary, recorded: Boundary) {
+        assert!(end.sequence > self.durable.sequence, "order of entries");
+        self.durable = end;
+        self.recorded = Boundary {
+            position: recorded.position,
+            sequence: recorded.sequence.max(self.recorded.sequence),
+        };
+    }
+
+    pub(super) fn on_placed(&mut self, end: Boundary) {
+        assert!(end.position > self.placed.position, "order of placements");
+        self.placed = end;
+    }
+
+    /// Asks for all submitted batches to be placed and recorded.
+    pub(super) fn settle(&mut self) {
+        self.due_position = self.submitted.position;
+    }
+
+    pub(super) fn has_unwritten_batches(&self) -> bool {
+        self.written.position < self.submitted.position
+    }
+
+    pub(super) fn is_all_placed(&self) -> bool {
+        self.placed.position == self.submitted.position
+    }
+
+    pub(super) fn is_all_recorded(&self) -> bool {
+        self.recorded.position == self.submitted.position
+    }
+
+    /// Returns whether [`Self::settle`] has asked for batches that are not written in place yet.
+    pub(super) fn is_placement_due(&self) -> bool {
+        self.written.position < self.due_position
+    }
+
+    /// Returns whether unwritten batches take half of the ring. They should then be placed, while
+    /// groups use the other half.
+    pub(super) fn is_half_used(&self) -> bool {
+        let used = self.submitted.sequence - self.written.sequence;
+        self.has_unwritten_batches() && used >= self.layout.journal_blocks() / 2
+    }
+
+    /// Returns whether the due batches are placed, but no durable entry says so.
+    pub(super) fn is_record_due(&self) -> bool {
+        self.recorded.position < self.due_position
+            && self.recordable().position >= self.due_position
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn submit(cursor: &mut JournalCursor, needed: u64, bytes: u64) -> bool {
+        let layout = cursor.layout;
+        let sequence = cursor.submitted.sequence;
+        let blocks = layout.entry_blocks(sequence, needed);
+        if !cursor.has_room(blocks, bytes > 0) {
+            return false;
+        }
+        let ring = layout.journal_blocks();
+        assert!(blocks >= needed && sequence % ring + blocks <= ring);
+        assert!(sequence + blocks <= cursor.recorded.sequence + ring);
+        let recorded = cursor.recordable();
+        cursor.submitted.sequence += blocks;
+        cursor.submitted.position += bytes;
+        cursor.on_durable(cursor.submitted, recorded);
+        true
+    }
+
+    #[test]
+    fn full_ring_of_any_size_has_room_for_the_entry_that_frees_it() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for ring in 4..80 {
+            let layout = SegmentLayout::with_data_capacity(1 << 20).with_journal_blocks(ring);
+            let mut cursor = JournalCursor::new(layout, 0, 0);
+            for _ in 0..500 {
+                let needed = rng.u64(1..=layout.small_group_blocks_max());
+                if !submit(&mut cursor, needed, 100) {
+                    cursor.on_placed(cursor.submitted);
+                    assert!(submit(&mut cursor, 1, 0), "{cursor:?}");
+                    assert!(submit(&mut cursor, needed, 100), "{cursor:?}");
+                }
+            }
+        }
+    }
+}
