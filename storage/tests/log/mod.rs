@@ -6,6 +6,7 @@ mod data_dir;
 mod decoders;
 mod exhausted_disk;
 mod full_disk;
+mod journal;
 mod key_index_file;
 mod mending;
 mod reading_back;
