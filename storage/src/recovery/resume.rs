@@ -33,8 +33,8 @@ use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::{InspectedLog, LastSegmentState, Torn, UnsealedEnd};
 use crate::recovery::next_start::check_free_inodes;
 use crate::segment::{
-    SPARE_SEGMENT_FILE_NAME, SegmentFile, SegmentLayout, round_down_to_block, round_up_to_block,
-    segment_path,
+    BLOCK_BYTES_U64, SPARE_SEGMENT_FILE_NAME, SegmentFile, SegmentLayout, round_down_to_block,
+    round_up_to_block, segment_path,
 };
 use crate::snapshot::info::SnapshotInfo;
 use quorate_format::{
@@ -564,6 +564,9 @@ pub(crate) fn place_and_flush(
     if from >= to {
         return Ok(());
     }
+    // A placement that a killed process left in flight would overwrite later batches with its zero
+    // padding. Even if it fails, `fallocate` waits for such writes.
+    let _ = file.reserve_room(BLOCK_BYTES_U64);
     let mut at = round_down_to_block(from);
     let limit = round_up_to_block(to);
     while at < limit {

@@ -57,6 +57,8 @@ struct Shared {
     is_recovering: bool,
     /// The contents of the most recently deleted or replaced segment file.
     removed: Vec<u8>,
+    /// The position and blocks of a write to a segment that a killed process has left in flight.
+    late_write: Option<(u64, Vec<u8>)>,
 }
 
 #[derive(Debug)]
@@ -86,6 +88,11 @@ impl TestDisk {
 
     pub fn set_recovering(&self, is_recovering: bool) {
         self.shared.lock().unwrap().is_recovering = is_recovering;
+    }
+
+    /// Leaves a write to the only segment in flight, until an operation on that file waits for it.
+    pub fn leave_in_flight(&self, write: &BlockWrite) {
+        self.shared.lock().unwrap().late_write = Some((write.position, write.blocks.to_vec()));
     }
 
     fn has(&self, mistake: Mistake) -> bool {
@@ -174,6 +181,20 @@ impl Disk for TestDisk {
 }
 
 impl TestFile {
+    /// Completes the write that a killed process has left, as `ftruncate` and `fallocate` do.
+    fn wait_for_late_write(&self) -> io::Result<()> {
+        let late = self
+            .disk
+            .shared
+            .lock()
+            .unwrap()
+            .late_write
+            .take_if(|_| self.is_log);
+        late.map_or(Ok(()), |(at, blocks)| {
+            self.file.write_at(&blocks, at).map(drop)
+        })
+    }
+
     /// Makes only `write` durable, as `RWF_DSYNC` may.
     pub fn sync_write(&self, write: &BlockWrite) -> io::Result<()> {
         let start = write.position as usize;
@@ -237,6 +258,7 @@ impl DiskFile for TestFile {
         if self.disk.has(Mistake::NothingIsCut) {
             return Ok(());
         }
+        self.wait_for_late_write()?;
         self.file.set_len(len)
     }
 
@@ -246,6 +268,7 @@ impl DiskFile for TestFile {
     }
 
     fn reserve_room(&self, bytes: u64) -> io::Result<()> {
+        self.wait_for_late_write()?;
         self.file.reserve_room(bytes)
     }
 

@@ -22,9 +22,10 @@ mod model;
 mod script;
 mod workloads;
 
-use crate::common::{all_files, dir};
-use disk::Mistake;
+use crate::common::{all_files, bytes_of, dir, open};
+use disk::{Mistake, TestDisk};
 use images::{Budget, Tally, explore};
+use quorate_storage::Io;
 use script::Script;
 use workloads::{check_lost_ends, explore_all, scripts};
 
@@ -50,6 +51,23 @@ fn journal_workloads_keep_several_groups_in_flight_and_continue_a_segment_on_a_f
         1
     );
     assert!(ran.model.waiting.is_empty() && ran.model.min_log_end > 5);
+}
+
+/// The placement pads its last block with zeros, where a later acknowledged group belongs.
+#[test]
+fn placement_that_a_killed_process_left_in_flight_does_not_overwrite_recovered_batches() {
+    let disk = TestDisk::new(None);
+    let config = Script::full_disk(0).config;
+    let mut driver = open(&disk, config.clone()).unwrap();
+    let mut batches = driver.fill(1, 1, 600);
+    driver.writer.settle();
+    let Some(Io::Group(placement)) = driver.writer.poll() else {
+        panic!("no placement");
+    };
+    batches.extend(driver.fill(1, 1, 600));
+    assert_eq!(driver.writer.flushed_end().0, 2);
+    disk.leave_in_flight(&placement.data.unwrap());
+    assert!(open(&disk, config).unwrap().read_all() == bytes_of(&batches));
 }
 
 #[test]
