@@ -190,6 +190,12 @@ impl SegmentLayout {
         (self.journal_blocks / 4).min(SMALL_GROUP_BLOCKS_MAX)
     }
 
+    /// Returns the number of blocks for an entry that only records a placement. Two let recovery
+    /// find the end of an idle log despite a destroyed block, but the smallest rings lack the room.
+    pub(crate) fn record_entry_blocks(self) -> u64 {
+        self.small_group_blocks_max().min(2)
+    }
+
     /// Returns the length of the entry `sequence`, whose content takes `needed` blocks.
     ///
     /// An entry is one write, so it cannot wrap around. It is therefore padded to the end of the

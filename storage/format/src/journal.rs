@@ -231,11 +231,42 @@ pub fn journal_blocks_in_stamps(end_of_file: &[u8]) -> Option<u64> {
     stamps.next().map(|(_, journal_blocks)| journal_blocks)
 }
 
+/// Returns the file `segment` as it is once the batches of its journal are in their place.
+///
+/// This is for checks that compare logs. Unlike recovery, it does not look for damage.
+#[must_use]
+pub fn with_batches_placed(segment: &[u8]) -> Vec<u8> {
+    let mut placed = segment.to_vec();
+    let Some(journal) = JournalImage::at_end_of(segment) else {
+        return placed;
+    };
+    let run_id = journal.newest_entry().map(|entry| entry.run_id);
+    for whole in journal.whole_entries() {
+        if let Some(batches) = whole
+            .batches()
+            .filter(|_| Some(whole.entry.run_id) == run_id)
+        {
+            let start = whole.entry.mark.start_position as usize;
+            placed[start..start + batches.len()].copy_from_slice(&batches);
+        }
+    }
+    placed
+}
+
 impl Stamp {
     /// Returns whether an entry has used the sector.
     #[must_use]
     pub fn is_of_entry(&self) -> bool {
         self.blocks > 0
+    }
+
+    /// Returns the fewest blocks that the next entry takes.
+    ///
+    /// An entry without records and with several blocks promises two. One destroyed block then
+    /// cannot hide whether an idle log had another entry.
+    #[must_use]
+    pub fn next_entry_blocks_min(&self) -> u64 {
+        1 + u64::from(self.start_offset == self.end_offset && self.blocks > 1)
     }
 
     /// Stamps each sector of `blocks`, whose content must be complete.
@@ -430,11 +461,27 @@ impl<'a> JournalImage<'a> {
     /// Panics if such an entry would wrap around the end of the ring.
     #[must_use]
     pub fn stamps_at(&self, sequence: u64, blocks: u64) -> &[Option<Stamp>] {
-        &self.stamps[self.first_sector(sequence)..][..blocks as usize * SECTORS_PER_BLOCK]
+        let rest = &self.stamps[self.first_sector(sequence)..];
+        &rest[..rest.len().min(blocks as usize * SECTORS_PER_BLOCK)]
     }
 
     fn first_sector(&self, sequence: u64) -> usize {
         (sequence % (self.sectors.len() / SECTORS_PER_BLOCK) as u64) as usize * SECTORS_PER_BLOCK
+    }
+
+    /// Returns the journal of the file `segment`, if its last block has a valid stamp.
+    #[must_use]
+    pub fn at_end_of(segment: &'a [u8]) -> Option<Self> {
+        let blocks = journal_blocks_in_stamps(segment.last_chunk::<BLOCK_BYTES>()?)?;
+        let start = segment.len().checked_sub(blocks as usize * BLOCK_BYTES)?;
+        Some(Self::new(&segment[start..]))
+    }
+
+    /// Returns the whole entry with the highest sequence number.
+    #[must_use]
+    pub fn newest_entry(&self) -> Option<JournalEntry> {
+        let entries = self.whole_entries().map(|whole| whole.entry);
+        entries.max_by_key(|entry| entry.mark.sequence)
     }
 
     /// Returns the whole entries of all logs and runs, in the order of the file.

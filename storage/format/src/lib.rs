@@ -81,7 +81,7 @@ pub use headers::Headers;
 pub use journal::{
     EntryBody, JOURNAL_BLOCKS_MAX, JOURNAL_BLOCKS_MIN, JournalEntry, JournalImage, Stamp,
     WholeEntry, journal_blocks_for_batches, journal_blocks_in_stamps, journal_content_bytes,
-    stamp_empty_blocks,
+    stamp_empty_blocks, with_batches_placed,
 };
 pub use kraft::for_kraft;
 pub use log_identity::LogFormat;

@@ -430,6 +430,10 @@ impl<D: Disk> CloseJob<D> {
     fn run(mut self, disk: &D, dir: &Path) -> Result<JobOutput<D>, StorageError> {
         if self.is_disk_full || may_lack_space(disk, dir, 0) {
             // Leave the segment active, because the next startup may find no space for another one.
+            tracing::warn!(
+                "the disk is almost full, so the last segment keeps its journal. Before you go \
+                 back to release 0.8.0, free some space, and start and stop this release again"
+            );
             LogEndCheckpoint::for_active_segment(
                 self.end_offset,
                 self.seal_point.segment_base_offset,

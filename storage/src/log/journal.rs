@@ -11,6 +11,9 @@
 //!   them. Any sector of it or of a later entry tells which offsets the log must reach.
 //! - If there is no such sector, the end of the log is unknown.
 //!
+//! The last case needs an entry of one block. The entry with which a log becomes idle has two, and
+//! so has the one after it. A single destroyed block therefore never hides the end of an idle log.
+//!
 //! A sector of a *later* entry must not count as a sign of a torn write. It shows the opposite,
 //! because the writer reuses only the blocks of durable entries. Recovery meets such a sector if
 //! the entry that allowed the reuse is damaged. `storage/tests/journal_model` checks these rules.
@@ -56,6 +59,25 @@ pub(crate) struct JournalState {
     pub damaged_sectors: usize,
     /// The highest sequence number in any stamp.
     pub sequence_max: u64,
+}
+
+impl JournalState {
+    /// Returns whether damaged sectors may have held records from `offset` on. Unlike a gap, that
+    /// cannot result from reading the journal while it is written.
+    fn has_damage_from(&self, offset: Offset) -> bool {
+        let is_needed = |group: &OpenGroup| group.in_place.is_none() && group.end_offset > offset;
+        self.damaged_sectors > 0
+            && (self.newest.mark.durable_offset > offset
+                || self.open_groups.iter().any(is_needed)
+                || self.destroyed_head.is_some())
+    }
+}
+
+/// Returns whether the journal of `file` is damaged, and may have lost records from `offset` on.
+pub(crate) fn has_lost_records(file: &impl DiskFile, offset: Offset) -> bool {
+    let journal = JournalCopy::read(file).ok().flatten();
+    let state = journal.and_then(|journal| journal.state(None, None));
+    state.is_some_and(|state| state.has_damage_from(offset))
 }
 
 /// The blocks of a segment's journal, as they were read.
@@ -146,12 +168,13 @@ impl JournalCopy {
         let stamps = image.stamps().iter().flatten().copied().filter(is_of_run);
         let known: BTreeMap<u64, Stamp> = stamps.map(|stamp| (stamp.sequence, stamp)).collect();
         let mut sequence = state.newest.durable_sequence;
+        let mut blocks_min = 1;
         loop {
             let stamp = known.get(&sequence);
             let whole = whole
                 .iter()
                 .find(|whole| Some(&whole.entry.stamp()) == stamp);
-            let sectors = image.stamps_at(sequence, stamp.map_or(1, |stamp| stamp.blocks));
+            let sectors = image.stamps_at(sequence, stamp.map_or(blocks_min, |stamp| stamp.blocks));
             let is_old = |sector: &Stamp| !is_of_run(sector) || sector.sequence < sequence;
             if whole.is_none() && sectors.iter().flatten().any(is_old) {
                 let last = known.range(sequence..).next_back();
@@ -172,6 +195,7 @@ impl JournalCopy {
                 in_place: in_place.map(|whole| whole.entry.mark.clone()),
             });
             sequence = next;
+            blocks_min = stamp.map_or(1, Stamp::next_entry_blocks_min);
         }
     }
 }

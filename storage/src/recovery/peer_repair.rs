@@ -27,7 +27,7 @@ use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
 use crate::recovery::inspect::segment_base_offsets;
 use crate::recovery::snapshot::begin_replace_with_snapshot;
 use crate::segment::{
-    SegmentFile, TEMPORARY_SUFFIX, is_bootstrap_snapshot, is_kafka_producer_snapshot,
+    BLOCK_BYTES, SegmentFile, TEMPORARY_SUFFIX, is_bootstrap_snapshot, is_kafka_producer_snapshot,
     parse_segment_name, parse_snapshot_id, segment_path,
 };
 use crate::snapshot::check::check_snapshot;
@@ -292,8 +292,8 @@ impl<D: Disk> DamagedLog<'_, D> {
             } else if walked.fetched_batch_count == 0 && !has_surplus {
                 return Ok(PeerRepairOutcome::Unsafe);
             }
-            if data_bytes.is_some() {
-                copy_rest_of_file(old, &new, walked.position).during(Operation::Write, &part)?;
+            if let Some(capacity) = data_bytes {
+                copy_rest_of_segment((old, &path), (&new, &part), walked.position, capacity)?;
             }
             new.sync_all().during(Operation::Flush, &part)?;
             let renamed = self.disk.rename(&part, &path);
@@ -401,16 +401,31 @@ impl<D: Disk> DamagedLog<'_, D> {
     }
 }
 
-/// Copies the bytes from `position` on.
-fn copy_rest_of_file<F: DiskFile>(from: &F, to: &F, mut position: u64) -> std::io::Result<()> {
-    let mut piece = vec![0; 1024 * 1024];
-    loop {
-        match read_full(from, &mut piece, position)? {
-            0 => return Ok(()),
-            count => {
-                write_all(to, &piece[..count], position)?;
-                position += count as u64;
-            }
+/// Copies the bytes from `position` on. The journal begins at `capacity`.
+fn copy_rest_of_segment<F: DiskFile>(
+    (old, old_path): (&F, &Path),
+    (new, new_path): (&F, &Path),
+    mut position: u64,
+    capacity: u64,
+) -> Result<(), StorageError> {
+    let mut buffer = vec![0; 1024 * 1024];
+    let end = old.len().during(Operation::Read, old_path)?;
+    while position < end {
+        let is_journal = position >= capacity;
+        let bytes = if is_journal {
+            BLOCK_BYTES
+        } else {
+            (capacity - position) as usize
+        };
+        let bytes = bytes.min(buffer.len());
+        let piece = &mut buffer[..bytes];
+        match read_full(old, piece, position) {
+            // Recovery has judged an unreadable block of the journal as if it had only zeros.
+            Err(_) if is_journal => piece.fill(0),
+            read => drop(read.during(Operation::Read, old_path)?),
         }
+        write_all(new, piece, position).during(Operation::Write, new_path)?;
+        position += bytes as u64;
     }
+    Ok(())
 }

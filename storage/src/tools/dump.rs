@@ -3,7 +3,7 @@
 
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
-use crate::log::journal::read_unplaced_batches;
+use crate::log::journal::{has_lost_records, read_unplaced_batches};
 use crate::log::scan::{BatchScanner, ScanError};
 use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_segment_name};
@@ -14,6 +14,7 @@ use quorate_format::{
     decode_control_record, decode_group_members_batch, decode_metadata_record, decode_voters,
     group_offset_in, records,
 };
+use quorate_raft::Offset;
 use serde::{Serialize, Serializer};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -130,6 +131,18 @@ pub enum DumpError {
         /// Why the batch is invalid.
         fault: BatchError,
     },
+    /// Records after the listed ones were only in the journal, and are damaged there.
+    #[error(
+        "{} at byte {position}: the journal is damaged, so later records may be missing. Run \
+         `quorate log verify` for details",
+        path.display()
+    )]
+    DamagedJournal {
+        /// The active segment.
+        path: PathBuf,
+        /// The byte position at which the intact batches end.
+        position: u64,
+    },
 }
 
 /// Iterates over the batches of a segment, a snapshot or a log directory. An active segment ends at
@@ -183,6 +196,8 @@ struct OpenDumpFile {
     path: PathBuf,
     scanner: BatchScanner<Box<LogFile>>,
     has_read_journal: bool,
+    /// The offset after the last listed batch. At first, it comes from the name of a segment.
+    next_offset: Offset,
 }
 
 impl Iterator for Dump {
@@ -197,7 +212,10 @@ impl Iterator for Dump {
                     Ok(scanner) => {
                         let scanner =
                             scanner.with_mmap(self.remaining_files.len() >= UNSEALED_SEGMENTS_MAX);
+                        let name = path.file_name().and_then(|name| name.to_str());
+                        let base = name.and_then(parse_segment_name).map(|(base, _)| base);
                         self.current_file = Some(OpenDumpFile {
+                            next_offset: base.unwrap_or_default(),
                             path,
                             scanner,
                             has_read_journal: false,
@@ -236,6 +254,7 @@ impl Dump {
         let fault = match current.scanner.next() {
             Ok(None) => return Ok(None),
             Ok(Some(batch)) => {
+                current.next_offset = batch.header.end_offset();
                 let records = match what {
                     Listed::Headers => Ok(None),
                     _ => record_dumps(&mut self.decompressor, batch.bytes, what).map(Some),
@@ -257,6 +276,10 @@ impl Dump {
             return self.next_batch();
         }
         if may_be_active && is_batch_header_zeroed(&current.scanner).map_err(io_error)? {
+            if has_lost_records(current.scanner.file(), current.next_offset) {
+                let path = path.clone();
+                return Err(DumpError::DamagedJournal { path, position });
+            }
             return Ok(None);
         }
         Err(DumpError::Fault {

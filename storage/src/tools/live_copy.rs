@@ -16,9 +16,12 @@
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::RecoveryError;
+use crate::log::journal::has_lost_records;
 use crate::log::known_end::END_CHECKPOINT_FILE_NAME;
 use crate::log::log_start::LOG_START_FILE_NAME;
-use crate::log::marks::{log_identity_in_recovery_marks, read_recovery_marks};
+use crate::log::marks::{
+    MarkFormat, SegmentMarks, log_identity_in_recovery_marks, read_recovery_marks,
+};
 use crate::log::state_file::EPOCH_CHECKPOINT_FILE_NAME;
 use crate::recovery::found::{InspectedLog, LastSegmentState, UnsealedEnd};
 use crate::recovery::inspect::segment_base_offsets;
@@ -68,7 +71,9 @@ pub(super) fn read_live_copy(
     };
     let is_end_explained = match torn {
         Some(torn) => {
-            is_batch_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?
+            let segment = FileDisk.open(&torn.segment, OpenMode::Read).ok()?;
+            !has_lost_records(&segment, found.log_end)
+                && is_batch_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?
         }
         None => *position > 0,
     };
@@ -112,6 +117,19 @@ pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     };
     if segment == last && is_batch_partly_unwritten(&File::open(&last)?, position)? {
         let marks = read_recovery_marks(&active, identity, base)?;
+        // A copy has no invalid sectors in its journal, so the zeros may be due to damage instead.
+        let has_damage = |marks: &SegmentMarks| {
+            matches!(
+                marks.format,
+                MarkFormat::Journal {
+                    damaged_sectors: 1..,
+                    ..
+                }
+            )
+        };
+        if marks.as_ref().is_some_and(has_damage) {
+            return Ok(());
+        }
         let file = FileDisk.open(&last, OpenMode::Direct)?;
         // The truncation removes the journal, which may have some of the batches that stay.
         if let Some(marks) = marks {

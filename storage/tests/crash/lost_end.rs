@@ -11,7 +11,7 @@ use super::model::{Model, Violation, rng};
 use super::script::{Script, check_recovered, run, small};
 use crate::common::{all_files, dir};
 use fastrand::Rng;
-use quorate_format::batches;
+use quorate_format::{batches, with_batches_placed};
 use quorate_storage::Disk;
 use std::path::PathBuf;
 
@@ -104,7 +104,8 @@ pub fn lose_ends(script: &Script, budget: &Budget) -> Result<OutcomeCounts, Viol
 /// The test uses this to skip segment copies from before a truncation. In a real log, their epochs
 /// would reveal them as stale, but the test workloads may reuse an epoch.
 fn is_of_one_history(older: &[u8], newer: &[u8]) -> bool {
-    let whole = batches(older).map_while(Result::ok);
+    let (older, newer) = (with_batches_placed(older), with_batches_placed(newer));
+    let whole = batches(&older).map_while(Result::ok);
     let end = whole.last().map_or(0, |(_, range)| range.end);
     newer.get(..end) == Some(&older[..end])
 }

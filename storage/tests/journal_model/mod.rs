@@ -44,6 +44,8 @@ enum Flaw {
     /// power fails, and entry 5 is damaged. The newest whole entry is now 4, which does not call
     /// entry 3 durable. Entry 3 looks torn, so recovery ends the log without looking at entry 5.
     LaterSectorMeansTorn,
+    /// An entry takes one block, although the one before it has promised two.
+    BreaksPromise,
 }
 
 /// How many recoveries ended in each way.
@@ -67,6 +69,9 @@ fn run(seed: u64, flaw: Option<Flaw>, tally: &mut Tally) -> Result<(), String> {
             writer.step(&mut disk, rng);
         }
         tally.ring_laps += writer.laps(&disk);
+        if writer.is_idle() && matches!(recover(&damaged(&disk, rng), flaw), Verdict::EndUnknown) {
+            return Err("one damaged block hides the end of an idle log".into());
+        }
         if rng.usize(..4) == 0 {
             writer.truncate(&mut disk, rng);
         }
@@ -165,6 +170,7 @@ fn changing_any_journal_rule_violates_a_property() {
         Flaw::ContinuesRun,
         Flaw::DamageMeansTorn,
         Flaw::LaterSectorMeansTorn,
+        Flaw::BreaksPromise,
     ] {
         let violation = first_violation(Some(flaw), &mut Tally::default());
         println!("{flaw:?}: {violation:?}");

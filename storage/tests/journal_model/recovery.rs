@@ -58,6 +58,7 @@ pub fn recover(disk: &Disk, flaw: Option<Flaw>) -> Verdict {
     let mut groups = vec![(newest.durable.records, None)];
     let mut sequence = newest.durable.sequence;
     let mut is_end_known = true;
+    let mut blocks_min = 1;
     loop {
         let entry = of_run().find(|entry| entry.sequence == sequence);
         let is_old = |sector: &Sector| match sector {
@@ -67,7 +68,9 @@ pub fn recover(disk: &Disk, flaw: Option<Flaw>) -> Verdict {
             Sector::Of(of) => of.sequence > sequence && flaw == Some(Flaw::LaterSectorMeansTorn),
         };
         let whole = entry.filter(|entry| is_whole(disk, entry));
-        let blocks = entry.map_or(1, |entry| entry.blocks);
+        let blocks = entry.map_or(blocks_min, |entry| entry.blocks);
+        let has_promise = entry.is_some_and(|entry| entry.records.is_empty() && entry.blocks > 1);
+        blocks_min = 1 + usize::from(has_promise);
         if whole.is_none() && sectors(disk, sequence, 2 * blocks).any(is_old) {
             break;
         }

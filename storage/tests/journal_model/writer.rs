@@ -38,6 +38,8 @@ pub struct Writer {
     /// The first entry that must not be overwritten.
     needed_from: usize,
     data_writes: usize,
+    /// Whether the last entry had no records and two blocks, which the next one must have too.
+    has_promised_two_blocks: bool,
 }
 
 impl Writer {
@@ -67,6 +69,12 @@ impl Writer {
         self.acknowledged = end.records;
         self.groups.clear();
         self.data_writes = 0;
+        self.has_promised_two_blocks = false;
+    }
+
+    /// Returns whether the newest entry is durable and has promised two blocks for the next.
+    pub fn is_idle(&self) -> bool {
+        self.has_promised_two_blocks && self.groups.is_empty()
     }
 
     pub fn laps(&self, disk: &Disk) -> u64 {
@@ -105,7 +113,10 @@ impl Writer {
     }
 
     fn start_group(&mut self, disk: &mut Disk, count: usize, is_large: bool, rng: &mut Rng) {
-        let blocks = if is_large { 1 } else { count.max(1) };
+        let needed = if is_large { 1 } else { count.max(1) };
+        let is_padded = self.has_promised_two_blocks && !self.has(Flaw::BreaksPromise)
+            || count == 0 && rng.bool();
+        let blocks = needed.max(1 + usize::from(is_padded));
         let start = self.history.len();
         let names = if self.placed.records >= self.durable.records {
             self.durable
@@ -128,11 +139,12 @@ impl Writer {
         self.history.extend(&records);
         let sequence = self.next_sequence;
         self.next_sequence += blocks;
+        self.has_promised_two_blocks = count == 0 && blocks > 1;
         let mut changes = disk.changes_for(Entry {
             run: self.run,
             sequence,
             blocks,
-            content_sectors: 2 * blocks - usize::from(count == 0 || rng.bool()),
+            content_sectors: 2 * needed - usize::from(count == 0 || rng.bool()),
             start,
             records,
             is_large,

@@ -96,8 +96,9 @@ fn repair(
             let asked: Vec<String> = endpoints.iter().map(Endpoint::to_string).collect();
             tracing::error!(
                 ?asked,
-                "no reachable voter can repair the damaged log. Start the other voters, then \
-                 start this node again"
+                "no reachable voter can repair the damaged log. If other voters are down, start \
+                 them and then this node. If all are running, none has the damaged records: see \
+                 \"Formatting: when it is safe\" in docs/repair.md"
             );
             return false;
         }

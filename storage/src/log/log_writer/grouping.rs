@@ -112,7 +112,8 @@ impl<D: Disk> LogWriter<D> {
         // A group would record the placement too, so this entry is only for a log that has none.
         if self.submitted_groups.is_empty() && self.active_segment.journal.is_record_due() {
             self.next_write_group.clear();
-            if let Some(blocks) = self.find_room_in_journal(1) {
+            let needed = self.active_segment.layout.record_entry_blocks();
+            if let Some(blocks) = self.find_room_in_journal(needed) {
                 return Some(self.submit_next_group(blocks));
             }
         }
@@ -147,7 +148,7 @@ impl<D: Disk> LogWriter<D> {
     /// ring has no room for it, asks for the placement that makes room and returns `None`.
     fn find_room_in_journal(&mut self, needed: u64) -> Option<u64> {
         let active = &mut self.active_segment;
-        let blocks = (active.layout).entry_blocks(active.journal.submitted.sequence, needed);
+        let blocks = active.journal.next_entry_blocks(needed);
         if (active.journal).has_room(blocks, self.next_write_group.bytes > 0)
             || self.planted_bug.is(Mutant::JournalReusedEarly)
         {
@@ -182,10 +183,9 @@ impl<D: Disk> LogWriter<D> {
             is_done: false,
         };
         let entry = self.encode_entry(&group);
-        self.active_segment.journal.submitted = Boundary {
-            position: group.location.end_position,
-            sequence: group.next_sequence,
-        };
+        self.active_segment
+            .journal
+            .on_submitted(blocks, bytes as u64);
         self.submitted_end = end;
         self.submitted_groups.push_back(group);
         self.next_write_group.clear();

@@ -10,7 +10,7 @@
 //! durable entry says so. Only then may the blocks of their entries be reused, because recovery
 //! looks for all other batches in the journal.
 //!
-//! Recording needs an entry, and so a free block. Every other entry therefore leaves room for one
+//! Recording needs an entry, and so free blocks. Every other entry therefore leaves room for one
 //! without batches. That one is written when everything is placed, and frees the whole ring.
 
 use crate::segment::SegmentLayout;
@@ -35,6 +35,8 @@ pub(super) struct JournalCursor {
     recorded: Boundary,
     /// The file position up to which batches should be placed and recorded without further delay.
     due_position: u64,
+    /// See [`quorate_format::Stamp::next_entry_blocks_min`].
+    next_entry_blocks_min: u64,
 }
 
 impl JournalCursor {
@@ -52,6 +54,7 @@ impl JournalCursor {
             placed: end,
             recorded: Boundary { position, sequence },
             due_position: position,
+            next_entry_blocks_min: (end.sequence - sequence).min(2),
         }
     }
 
@@ -64,11 +67,26 @@ impl JournalCursor {
         }
     }
 
+    /// Returns the length of the next entry, whose content takes `needed` blocks.
+    pub(super) fn next_entry_blocks(&self, needed: u64) -> u64 {
+        let needed = needed.max(self.next_entry_blocks_min);
+        self.layout.entry_blocks(self.submitted.sequence, needed)
+    }
+
+    /// Notes that an entry of `blocks` was submitted, for a group of `bytes`.
+    pub(super) fn on_submitted(&mut self, blocks: u64, bytes: u64) {
+        self.submitted.sequence += blocks;
+        self.submitted.position += bytes;
+        self.next_entry_blocks_min = if bytes == 0 { blocks.min(2) } else { 1 };
+    }
+
     /// Returns whether the ring has room for the next entry, which takes `blocks`.
     pub(super) fn has_room(&self, blocks: u64, has_batches: bool) -> bool {
         let mut end = self.submitted.sequence + blocks;
         if has_batches || self.recordable() != self.submitted {
-            end += self.layout.entry_blocks(end, 1);
+            end += self
+                .layout
+                .entry_blocks(end, self.layout.record_entry_blocks());
         }
         end <= self.recorded.sequence + self.layout.journal_blocks()
     }
@@ -131,7 +149,7 @@ mod tests {
     fn submit(cursor: &mut JournalCursor, needed: u64, bytes: u64) -> bool {
         let layout = cursor.layout;
         let sequence = cursor.submitted.sequence;
-        let blocks = layout.entry_blocks(sequence, needed);
+        let blocks = cursor.next_entry_blocks(needed);
         if !cursor.has_room(blocks, bytes > 0) {
             return false;
         }
@@ -139,8 +157,7 @@ mod tests {
         assert!(blocks >= needed && sequence % ring + blocks <= ring);
         assert!(sequence + blocks <= cursor.recorded.sequence + ring);
         let recorded = cursor.recordable();
-        cursor.submitted.sequence += blocks;
-        cursor.submitted.position += bytes;
+        cursor.on_submitted(blocks, bytes);
         cursor.on_durable(cursor.submitted, recorded);
         true
     }
@@ -155,7 +172,10 @@ mod tests {
                 let needed = rng.u64(1..=layout.small_group_blocks_max());
                 if !submit(&mut cursor, needed, 100) {
                     cursor.on_placed(cursor.submitted);
-                    assert!(submit(&mut cursor, 1, 0), "{cursor:?}");
+                    assert!(
+                        submit(&mut cursor, layout.record_entry_blocks(), 0),
+                        "{cursor:?}"
+                    );
                     assert!(submit(&mut cursor, needed, 100), "{cursor:?}");
                 }
             }

@@ -43,6 +43,43 @@ fn only_a_destroyed_block_at_the_head_of_the_journal_prevents_the_start() {
 }
 
 #[test]
+fn no_single_destroyed_block_prevents_the_start_of_an_idle_log() {
+    for count in 1..=WRAPPED {
+        let mut driver = log_with(count);
+        driver.settle();
+        let records = driver.read_all();
+        for at in (0..RING_BLOCKS).map(entry_position) {
+            let disk = edit_segment(&driver.disk, |bytes| bytes[at..at + 4096].fill(0));
+            assert_eq!(start(&disk, &records), Start::Whole, "{count}, byte {at}");
+        }
+    }
+}
+
+#[test]
+fn destroyed_block_does_not_hide_the_first_group_after_an_idle_period() {
+    let mut driver = log_with(2);
+    driver.settle();
+    driver.fill(1, 1, SMALL);
+    let records = driver.read_all();
+    let outcomes = (0..RING_BLOCKS).map(entry_position).map(|at| {
+        let disk = edit_segment(&driver.disk, |bytes| bytes[at..at + 4096].fill(0));
+        start(&disk, &records)
+    });
+    let count = |outcome| outcomes.clone().filter(|it| *it == outcome).count();
+    // Only the block after the newest entry could hide another one.
+    assert_eq!([Start::Repaired, Start::Refused].map(count), [1, 1]);
+}
+
+#[test]
+fn unreadable_entry_of_unplaced_batches_is_repaired() {
+    let driver = log_with(5);
+    let records = driver.read_all();
+    let disk = driver.disk.duplicate();
+    disk.make_unreadable(&log_path(0), entry_position(3) as u64);
+    assert_eq!(start(&disk, &records), Start::Repaired);
+}
+
+#[test]
 fn entries_of_placed_batches_are_not_needed_and_their_damage_is_counted() {
     let mut driver = log_with(5);
     driver.settle();

@@ -40,16 +40,16 @@ fn read_reports_damage_to_a_placed_batch_although_an_old_entry_has_it() {
 fn repair_of_a_running_log_writes_only_blocks_that_the_writer_has_left() {
     let mut driver = log_with(10);
     driver.settle();
-    driver.fill(1, 2, SMALL);
+    driver.fill(1, 1, SMALL);
     let records = driver.read_all();
-    let repair = driver.index.repair(Offset(0), Offset(12)).unwrap();
+    let repair = driver.index.repair(Offset(0), Offset(11)).unwrap();
     let run = |disk: &SimDisk| repair.run(disk, &mut |from| Peer(&records).fetch_records(from));
     driver.disk.flip(&log_path(0), 100, 1);
     assert_eq!(run(&driver.disk).unwrap(), Repaired::Whole { batches: 1 });
     // This batch is placed, but the next placement writes its block again.
     driver.disk.flip(&log_path(0), 9 * SMALL + 100, 1);
     let before = driver.disk.content(&log_path(0));
-    assert_eq!(run(&driver.disk).unwrap(), Repaired::Lacking(Offset(12)));
+    assert_eq!(run(&driver.disk).unwrap(), Repaired::Lacking(Offset(11)));
     assert!(driver.disk.content(&log_path(0)) == before);
     driver.settle();
     assert_eq!(driver.read_all(), records);
@@ -119,6 +119,24 @@ fn offline_tools_see_batches_that_are_only_in_the_journal() {
 }
 
 #[test]
+fn damaged_entry_fails_a_dump_and_does_not_pass_for_a_live_copy() {
+    let (_home, dir, driver) = real_log();
+    drop(driver);
+    let path = dir.join(FIRST_SEGMENT);
+    let mut segment = fs::read(&path).unwrap();
+    // This is the entry of the fifth batch, because two earlier entries have two blocks.
+    segment[entry_position(8)..][..512].fill(0);
+    fs::write(&path, &segment).unwrap();
+    let mut listed: Vec<_> = dump(&dir, Listed::Headers).unwrap().collect();
+    let error = listed.pop().unwrap().unwrap_err().to_string();
+    assert!(error.contains("the journal is damaged"), "{error}");
+    assert_eq!(listed.len(), 4);
+    assert!(SurvivingLog::read_allowing_live_copy(&dir, DirectoryId::default()).is_err());
+    trim_live_copy(&dir).unwrap();
+    assert!(fs::read(&path).unwrap() == segment);
+}
+
+#[test]
 fn live_copy_whose_journal_is_newer_than_its_data_keeps_what_was_placed_before_it() {
     let (_home, dir, mut driver) = real_log();
     let mut copy = fs::read(dir.join(FIRST_SEGMENT)).unwrap();
@@ -143,8 +161,8 @@ fn live_copy_that_missed_one_entry_keeps_the_entries_before_it() {
     let records = driver.read_all();
     drop(driver);
     let mut copy = fs::read(dir.join(FIRST_SEGMENT)).unwrap();
-    let missed = &mut copy[entry_position(7)..][..4096];
-    quorate_format::stamp_empty_blocks(RING_BLOCKS as u64, 7, missed);
+    let missed = &mut copy[entry_position(9)..][..4096];
+    quorate_format::stamp_empty_blocks(RING_BLOCKS as u64, 9, missed);
     fs::write(dir.join(FIRST_SEGMENT), copy).unwrap();
     let survivor = SurvivingLog::read_allowing_live_copy(&dir, DirectoryId::default()).unwrap();
     assert_eq!(survivor.summary.log_end, Offset(5));
