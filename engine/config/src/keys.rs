@@ -447,9 +447,10 @@ keys! {
          follower sends the next one after it has fsynced the previous records, as in Kafka. With \
          higher values, new records arrive during that fsync. By default, the depth depends on the \
          measured round-trip time: 1 below 0.8 ms, 4 at 1 ms, and 16 at 5.6 ms or more. The depth \
-         is at least 4 while many responses reach 128 KiB. It is at least 8 for five minutes after \
-         three Fetches within 30 s have waited for TCP to retransmit a lost packet. Only Quorate \
-         leaders support pipelining, so the depth is 1 with a Kafka leader.";
+         is at least 4 while the follower overlaps its writes or many responses reach 128 KiB. It \
+         is at least 8 for five minutes after three Fetches within 30 s have waited for TCP to \
+         retransmit a lost packet. Only Quorate leaders support pipelining, so the depth is 1 with \
+         a Kafka leader.";
     FETCH_HW_LINGER = "fetch.hw.linger.ms", millisecond_range(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
          watermark. If new records arrive during the delay, one response carries both. Higher \
@@ -532,9 +533,9 @@ keys! {
          if `quorate.pin.cpus` gives both loops an isolated CPU.";
     WAIT = "quorate.wait", Kind::OneOf(&["auto", "block", "adaptive"]), Value("auto"),
         "How an event loop waits for work. With `block`, the loop sleeps in the kernel at once. \
-         With `adaptive`, it first polls for up to 30 microseconds, which saves wake-ups but uses \
-         more CPU time. `auto` selects `adaptive` if the loops are split (`quorate.cores`) and \
-         there are at least four CPUs or both loops have an isolated one, and `block` otherwise.";
+         With `adaptive`, it polls for 200 ms after each commit, which saves wake-ups but keeps a \
+         CPU busy. It does not poll while other threads want that CPU, or under a CPU quota. \
+         `auto` selects `adaptive` for pinned loops (`quorate.pin.cpus`), and `block` for others.";
     PIN_CPUS = "quorate.pin.cpus",
         Kind::Text("CPU numbers, separated by commas, none twice, or auto"),
         Derived("no pinning"),

@@ -235,12 +235,12 @@ pub enum Cores {
 /// The strategy with which an event loop waits for work, selected by `quorate.wait`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
-    /// Choose the wait strategy based on the thread layout and the number of CPUs.
+    /// Act like `Adaptive` in pinned loops, and like `Block` in the others.
     #[default]
     Auto,
     /// Block in the kernel immediately.
     Block,
-    /// Busy-poll for a bounded time, then block in the kernel.
+    /// Poll while commits are recent and no other thread wants the CPU.
     Adaptive,
 }
 

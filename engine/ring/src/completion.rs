@@ -66,11 +66,12 @@ pub enum Wait {
         /// Maximum sleep time, or `None` for no limit.
         timeout: Option<Duration>,
     },
-    /// Busy-polls before sleeping, which spends CPU time to avoid wake-up latency.
+    /// Polls before sleeping, which spends CPU time to avoid wake-up latency. It yields the CPU
+    /// between polls.
     Spin {
         /// Longest time to spin.
         for_: Duration,
-        /// Timeout for the sleep that follows the spin, or `None` for no limit.
+        /// Timeout for the spin and the sleep together, or `None` for no limit.
         timeout: Option<Duration>,
     },
 }

@@ -17,9 +17,9 @@ use crate::waker::{WakeState, Waker};
 use disk::{DiskOp, DiskThreadPool};
 use sockets::Sockets;
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{hint, io};
 
 /// The ring backend that uses epoll and a thread pool.
 ///
@@ -159,14 +159,15 @@ impl ThreadsBackend {
     #[allow(clippy::disallowed_methods)] // the spin measures itself
     fn spin_then_sleep(&mut self, for_: Duration, timeout: Option<Duration>) -> io::Result<()> {
         let start = Instant::now();
+        let for_ = timeout.map_or(for_, |timeout| timeout.min(for_));
         while !self.wake_state.is_notified() && start.elapsed() < for_ {
             self.poll(Some(Duration::ZERO))?;
             if self.sockets.has_events() {
                 return Ok(());
             }
-            hint::spin_loop();
+            std::thread::yield_now();
         }
-        self.sleep(timeout)
+        self.sleep(timeout.map(|timeout| timeout.saturating_sub(start.elapsed())))
     }
 
     fn poll(&mut self, timeout: Option<Duration>) -> io::Result<()> {

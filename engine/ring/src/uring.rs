@@ -74,10 +74,6 @@ pub(crate) struct Uring {
     deferred_send_completions: Vec<Completion>,
     /// Sends whose success the kernel does not report, and their lengths.
     sends_without_success_cqe: Vec<(OpKey, i32)>,
-    /// Number of small writes in the submission queue.
-    queued_small_writes: u32,
-    /// Number of sends in the submission queue whose completion must wake the loop.
-    sends_needing_wakeup: usize,
     wake_state: Arc<WakeState>,
     is_wakeup_read_armed: bool,
     /// Armed timers and their expiry times in monotonic nanoseconds.
@@ -126,8 +122,6 @@ impl Uring {
             ready_completions: Vec::new(),
             deferred_send_completions: Vec::new(),
             sends_without_success_cqe: Vec::new(),
-            queued_small_writes: 0,
-            sends_needing_wakeup: 0,
             wake_state,
             is_wakeup_read_armed: false,
             timers: Vec::new(),

@@ -6,7 +6,8 @@
 //! covers only the path to the proxy.
 //!
 //! Frequent large responses raise the estimate enough to turn pipelining on, so that a follower
-//! receives records while it writes earlier ones. So does packet loss (`packet_loss.rs`).
+//! receives records while it writes earlier ones. So do a disk that gains from overlapping writes,
+//! and packet loss (`packet_loss.rs`).
 
 use super::Peers;
 use super::packet_loss::LossDetector;
@@ -33,10 +34,17 @@ const RTT_FLOOR_US_BY_RESPONSE_SIZE: [(u64, u64); 2] = [(64 << 10, 400), (128 <<
 /// pipeline depth of 8.
 const LOSSY_LINK_RTT_FLOOR_US: u64 = 2_400;
 
+/// The lower bound on the reported round-trip time while the follower's write groups overlap. It
+/// selects a pipeline depth of 4.
+const OVERLAPPING_WRITES_RTT_FLOOR_US: u64 = 800;
+
 #[derive(Default)]
 pub(crate) struct RoundTripEstimator {
-    /// The only state that outlasts a measurement period.
     loss_detector: LossDetector,
+    do_writes_overlap: bool,
+    // The remaining fields describe the current measurement period.
+    /// Whether `do_writes_overlap` has changed, which ends the period early.
+    has_overlap_changed: bool,
     period_started_at: Instant,
     response_count: u32,
     shortest_round_trip_us: u64,
@@ -88,8 +96,11 @@ impl RoundTripEstimator {
     fn finish_period(&mut self, now: Instant) -> u64 {
         let us = self.estimate_us();
         (self.response_count, self.large_response_counts) = (0, [0; 2]);
+        self.has_overlap_changed = false;
         if self.loss_detector.is_lossy(now) {
             us.max(LOSSY_LINK_RTT_FLOOR_US)
+        } else if self.do_writes_overlap {
+            us.max(OVERLAPPING_WRITES_RTT_FLOOR_US)
         } else {
             us
         }
@@ -97,12 +108,22 @@ impl RoundTripEstimator {
 }
 
 impl Peers {
+    /// Records whether the log's write groups overlap, which needs pipelined Fetches on a follower.
+    #[inline]
+    pub fn set_overlapping_writes(&mut self, do_writes_overlap: bool) {
+        if let Some(estimator) = &mut self.round_trip {
+            estimator.has_overlap_changed |= estimator.do_writes_overlap != do_writes_overlap;
+            estimator.do_writes_overlap = do_writes_overlap;
+        }
+    }
+
     /// Returns the round-trip time to the leader, once per measurement period. Frequent large
-    /// responses and packet loss raise the estimate.
+    /// responses, overlapping writes and packet loss raise the estimate.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;
         let is_over = period.response_count >= SAMPLES_PER_PERIOD_MIN
-            && self.now.ms_since(period.period_started_at) >= MEASUREMENT_PERIOD_MS;
+            && (period.has_overlap_changed
+                || self.now.ms_since(period.period_started_at) >= MEASUREMENT_PERIOD_MS);
         is_over.then(|| period.finish_period(self.now))
     }
 }
@@ -131,6 +152,18 @@ mod tests {
                 estimator.finish_period(sent.plus_ms(200))
             });
             assert_eq!(estimates, [100, 100, expected_us]);
+        }
+    }
+
+    #[test]
+    fn overlapping_writes_raise_only_a_short_round_trip_estimate() {
+        for (shortest_round_trip_us, expected_us) in [(90, 800), (5000, 5000)] {
+            let mut estimator = RoundTripEstimator {
+                shortest_round_trip_us,
+                do_writes_overlap: true,
+                ..RoundTripEstimator::default()
+            };
+            assert_eq!(estimator.finish_period(Instant(0)), expected_us);
         }
     }
 

@@ -7,6 +7,9 @@
 //! A flush counts only for the request that submitted it, after its writes completed. After a short
 //! or interrupted write, the whole request is rewritten from memory. A failed flush is fatal.
 //!
+//! Without direct I/O, a flush also writes the pages of other requests, and Linux reports a failure
+//! to only one of the flushes that run together. So all flushes of such a file take turns.
+//!
 //! Large groups are pipelined, and their flushes take turns:
 //!
 //! ```text
@@ -19,8 +22,9 @@ use crate::log::events::GroupTimes;
 use crate::log::write_group::{BlockWrite, GROUP_IOS_MAX, GroupIo};
 use quorate_raft::Instant;
 use quorate_ring::{AlignedBuf, CompletionKind, Ring};
+use rustix::fs::{OFlags, fcntl_getfl};
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::{fmt, io};
 
 /// The maximum number of retries after short or interrupted writes before the disk counts as
@@ -110,11 +114,16 @@ impl DiskOps {
 pub struct GroupExecutor {
     completion_tags: DiskOps,
     flush_method: FlushMethod,
+    /// Whether large groups use [`FlushMethod::Parallel`] instead of `flush_method`.
+    is_method_for_single_writes: bool,
     /// The requests in flight. The index determines their tags.
     requests: [Option<InFlightRequest>; GROUP_IOS_MAX],
     /// Whether a write or flush has failed, which stops all further I/O.
     has_failed: bool,
     should_register_files: bool,
+    /// The file of the latest request.
+    segment_file: Weak<OwnedFd>,
+    is_direct_io: bool,
 }
 
 struct InFlightRequest {
@@ -155,9 +164,12 @@ impl GroupExecutor {
         Self {
             completion_tags,
             flush_method,
+            is_method_for_single_writes: false,
             requests: Default::default(),
             has_failed: false,
             should_register_files: true,
+            segment_file: Weak::new(),
+            is_direct_io: false,
         }
     }
 
@@ -165,6 +177,12 @@ impl GroupExecutor {
     pub fn set_flush_method(&mut self, ring: &mut Ring, method: FlushMethod) {
         ring.use_disk_threads(method.needs_disk_threads());
         self.flush_method = method;
+    }
+
+    /// Sets whether the flush method applies only to requests with one write. Large groups then use
+    /// [`FlushMethod::Parallel`], which needs one flush for both of their writes.
+    pub fn limit_method_to_single_writes(&mut self, is_limited: bool) {
+        self.is_method_for_single_writes = is_limited;
     }
 
     /// Submits the writes of a request, and records `now` as their start time.
@@ -179,15 +197,23 @@ impl GroupExecutor {
         );
         let file = Arc::clone(io.file.fd());
         self.register_segment_file(ring, &file);
+        if self.segment_file.as_ptr() != Arc::as_ptr(&file) {
+            self.segment_file = Arc::downgrade(&file);
+            self.is_direct_io =
+                fcntl_getfl(&file).is_ok_and(|flags| flags.contains(OFlags::DIRECT));
+        }
         let is_large_group = io.data.is_some() && io.entry.is_some();
         let data_bytes = io.data.as_ref().map_or(0, |data| data.blocks.len());
         let is_pipelined = is_large_group
             && (data_bytes >= OVERLAPPED_FLUSH_BYTES_MIN
                 || self.in_flight().any(|request| request.is_large_group));
+        let needs_separate_flush = is_pipelined
+            || is_large_group && self.is_method_for_single_writes
+            || !self.is_direct_io;
         let slot = self.requests.iter().position(Option::is_none);
         let slot = slot.expect("the writer limits its requests");
         let request = self.requests[slot].insert(InFlightRequest {
-            flush_method: if is_pipelined {
+            flush_method: if needs_separate_flush {
                 FlushMethod::Parallel
             } else {
                 self.flush_method
@@ -286,15 +312,16 @@ impl GroupExecutor {
         Some((request.write_request, result, request.io_timestamps))
     }
 
-    /// Submits a flush for each fully written request. A large group waits while another large one
-    /// is being flushed, although that flush does not cover it.
+    /// Submits a flush for each fully written request, unless it must wait for its turn.
     fn flush_written_requests(&mut self, ring: &mut Ring) {
-        let is_flushing_large_group = self.in_flight().any(|request| {
-            request.is_large_group && request.is_flush_submitted && request.pending_op_count > 0
+        let is_direct_io = self.is_direct_io;
+        let takes_turns = |request: &InFlightRequest| request.is_large_group || !is_direct_io;
+        let mut is_turn_taken = self.in_flight().any(|request| {
+            takes_turns(request) && request.is_flush_submitted && request.pending_op_count > 0
         });
         for request in self.requests.iter_mut().flatten() {
-            if request.pending_op_count == 0 && !(request.is_large_group && is_flushing_large_group)
-            {
+            if request.pending_op_count == 0 && !(takes_turns(request) && is_turn_taken) {
+                is_turn_taken |= takes_turns(request);
                 request.flush(ring);
             }
         }

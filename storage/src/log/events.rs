@@ -112,6 +112,9 @@ pub struct LogDone {
     pub event: LogEvent,
     /// The I/O timestamps, if the event is a flushed write group.
     pub times: Option<GroupTimes>,
+    /// Whether small groups may currently overlap, so that the writer gains from records that
+    /// arrive during a flush.
+    pub do_groups_overlap: bool,
 }
 
 /// An event or a fatal error from the log writer.

@@ -13,6 +13,7 @@ use quorate_raft::{Epoch, Instant, Offset};
 use quorate_ring::{Completion, CompletionKind, Engine, Ring, RingConfig, Wait};
 use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{FileDisk, GroupIo, Io, LogConfig, ProducerLimits, StampedBatch, open_log};
+use rustix::fs::OFlags;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -326,6 +327,47 @@ fn small_group_is_one_write_and_finishes_while_an_earlier_group_is_flushed(engin
     }
 }
 
+fn large_group_has_one_flush_if_dsync_is_only_for_single_writes(engine: Engine) {
+    let mut fixture = Fixture::with_method(engine, FlushMethod::Dsync);
+    fixture.run(|_| ()).1.expect("a durable group");
+    fixture.executor.limit_method_to_single_writes(true);
+    for (value, expected) in [
+        (&[7; 5000][..], &[DATA, ENTRY, FLUSH][..]),
+        (b"value", &[ENTRY]),
+    ] {
+        let dir = scratch_dir();
+        let group = group_with_value(dir.path(), value);
+        fixture.executor.start(&mut fixture.ring, NOW, group);
+        let (completed, result) = fixture.run(|_| ());
+        result.expect("a durable group");
+        assert_eq!(sorted(&completed), expected);
+    }
+}
+
+fn flushes_of_a_file_without_direct_io_take_turns(engine: Engine) {
+    let mut fixture = Fixture::start(engine);
+    for done in fixture.ends(2) {
+        assert!(fixture.deliver(done).is_none());
+    }
+    let mut flushed = fixture.ends(1).remove(0);
+    let dir = scratch_dir();
+    let small = group_with_value(dir.path(), b"value");
+    rustix::fs::fcntl_setfl(small.file.fd(), OFlags::empty()).expect("buffered I/O");
+    let method = FlushMethod::Dsync;
+    fixture.executor.set_flush_method(&mut fixture.ring, method);
+    fixture.executor.start(&mut fixture.ring, NOW, small);
+    let written = fixture.ends(1).remove(0);
+    let submissions = fixture.ring.counters().submissions;
+    assert!(fixture.deliver(written).is_none());
+    // This flush may have consumed the error of the small group's page.
+    set(&mut flushed, errno(libc::EIO));
+    let first = fixture.deliver(flushed);
+    first.expect("the first group").expect_err("no flush");
+    let turned = fixture.ring.turn(Wait::No, &mut Vec::new());
+    turned.expect("a turn");
+    assert_eq!(fixture.ring.counters().submissions, submissions);
+}
+
 fn overlapping_group_is_not_reported_after_a_group_fails(engine: Engine) {
     let (mut fixture, mut flushed) = two_groups(engine);
     set(&mut flushed, errno(libc::EIO));
@@ -429,6 +471,8 @@ pub fn all() -> Vec<crate::harness::Trial> {
         failed_flush_is_fatal_for_every_errno,
         group_written_during_a_flush_gets_its_own_flush,
         small_group_is_one_write_and_finishes_while_an_earlier_group_is_flushed,
+        large_group_has_one_flush_if_dsync_is_only_for_single_writes,
+        flushes_of_a_file_without_direct_io_take_turns,
         overlapping_group_is_not_reported_after_a_group_fails,
         every_method_makes_a_group_durable_by_its_own_operations,
         broken_linked_write_is_redone_before_it_counts_as_durable,

@@ -40,7 +40,7 @@ fn write(log: &mut LoneLog, batches: Vec<bytes::Bytes>, of: usize) -> u64 {
     allocated.count_total
 }
 
-fn a_group_allocates_nothing_and_takes_three_operations() {
+fn a_group_allocates_nothing_and_takes_one_write() {
     for method in [FlushMethod::Parallel, FlushMethod::Dsync] {
         for of in [1, 16] {
             let dir = scratch_dir();
@@ -53,17 +53,25 @@ fn a_group_allocates_nothing_and_takes_three_operations() {
 
             let measured = batches(log.appended_end(), GROUPS * of);
             let before = log.counters();
+            let placements_before = log.stats().placements;
             let allocations = write(&mut log, measured, of);
             let after = log.counters();
             assert_eq!(allocations, 0, "{method}, groups of {of}");
 
-            let operations = if method == FlushMethod::Dsync { 2 } else { 3 };
+            // Each request is a write, and a flush unless the write is synchronous.
+            let operations = if method == FlushMethod::Dsync { 1 } else { 2 };
             let submissions = (after.submissions - before.submissions) as usize;
-            assert_eq!(submissions, operations * GROUPS, "{method}, groups of {of}");
+            let placed = log.stats().placements - placements_before;
+            // Each placement may need an entry that records it, and one may span either end.
+            let requests_max = GROUPS + 2 * (placed as usize + 2);
+            assert!(
+                (operations * GROUPS..=operations * requests_max).contains(&submissions),
+                "{submissions} operations, {method}, groups of {of}"
+            );
             // In the worst case, each completion needs its own system call.
             let enters = (after.enters - before.enters) as usize;
             assert!(
-                enters <= operations * GROUPS,
+                enters <= operations * requests_max,
                 "{enters} system calls, {method}"
             );
             log.close().expect("a clean end");
@@ -73,6 +81,6 @@ fn a_group_allocates_nothing_and_takes_three_operations() {
 
 pub fn all() -> Vec<crate::harness::Trial> {
     tests![IO_URING:
-        a_group_allocates_nothing_and_takes_three_operations,
+        a_group_allocates_nothing_and_takes_one_write,
     ]
 }

@@ -14,8 +14,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// Maximum pool size: one thread for each of a write group's two writes.
-const WORKERS_MAX: usize = 2;
+/// Maximum pool size: one thread for each of two overlapping write groups, and one for the write
+/// that puts earlier groups in their place.
+const WORKERS_MAX: usize = 3;
 
 /// How long dropping the pool waits for running system calls.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,17 +6,12 @@ use crate::op::Op;
 use crate::slots::OpKey;
 use io_uring::squeue::{self, Flags};
 
-/// Maximum size of a small write. A single commit writes one or two blocks.
-const SMALL_WRITE_BYTES_MAX: usize = 8 * 1024;
-
 /// A submission entry and the properties that the ring's bookkeeping needs.
 pub(super) struct SubmissionEntry {
     sqe: squeue::Entry,
     /// The length of a send whose success the kernel does not report.
     skip_success_send_len: Option<i32>,
     is_disk_io: bool,
-    is_small_write: bool,
-    is_send_needing_wakeup: bool,
 }
 
 impl SubmissionEntry {
@@ -26,22 +21,19 @@ impl SubmissionEntry {
         registered: &RegisteredResources,
         writes_in_workers: bool,
     ) -> Self {
-        let written = op.file_write_buffer().map(|buf| buf.len());
+        let is_file_write = op.file_write_buffer().is_some();
         let (entry, skip_success_send_len) = match op.skip_success_sqe() {
             Some((entry, len)) => (entry, Some(len)),
             None => (op.build_sqe(registered.indexes_for_op(op)), None),
         };
         Self {
-            sqe: entry.flags(if writes_in_workers && written.is_some() {
+            sqe: entry.flags(if writes_in_workers && is_file_write {
                 Flags::ASYNC
             } else {
                 Flags::empty()
             }),
             skip_success_send_len,
             is_disk_io: op.is_disk_io(),
-            is_small_write: written.is_some_and(|len| len <= SMALL_WRITE_BYTES_MAX),
-            is_send_needing_wakeup: skip_success_send_len.is_none()
-                && matches!(op, Op::Send { .. } | Op::SendParts { .. }),
         }
     }
 }
@@ -53,8 +45,6 @@ impl Uring {
     pub(super) fn submit_entry(&mut self, key: OpKey, entry: SubmissionEntry, link: bool) {
         self.in_flight_ops += 1;
         self.in_flight_disk_ops += usize::from(entry.is_disk_io);
-        self.queued_small_writes += u32::from(entry.is_small_write);
-        self.sends_needing_wakeup += usize::from(entry.is_send_needing_wakeup);
         if let Some(len) = entry.skip_success_send_len {
             self.sends_without_success_cqe.push((key, len));
         }

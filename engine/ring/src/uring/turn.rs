@@ -5,7 +5,7 @@
 //! wake-up read is armed.
 //!
 //! Wake-ups are a large part of a commit's cost, so unnecessary ones are avoided. Quiet sends do
-//! not end a wait, and the two small writes of a write group are awaited together.
+//! not end a wait.
 
 use super::pool::hit_host_resource_limit;
 use super::{SubmissionEntry, UnsubmittedOp, Uring};
@@ -15,10 +15,7 @@ use crate::op::{self, Op};
 use crate::slots::{OpKey, OpSlot};
 use io_uring::{EnterFlags, cqueue, types};
 use std::time::{Duration, Instant};
-use std::{hint, io, mem};
-
-/// Number of queue polls between clock reads while spinning. A clock read costs about 20 ns.
-const SPINS_PER_CLOCK_READ: u32 = 16;
+use std::{io, mem};
 
 /// How long dropping a ring waits for the kernel to give buffers back before it leaks them.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -245,10 +242,7 @@ impl Uring {
     fn sleep(&mut self) -> io::Result<()> {
         let wakeable = self.is_wakeup_read_armed && self.queued_internal_ops.is_empty();
         let result = if wakeable && self.wake_state.prepare_to_sleep() {
-            // Two small writes complete within microseconds of each other, and the fsync needs
-            // both. If the disk stalls, a second event or any timer ends this wait.
-            let is_pair = self.queued_small_writes == 2 && self.sends_needing_wakeup == 0;
-            self.enter_kernel_and_handle_errors(1 + u32::from(is_pair))
+            self.enter_kernel_and_handle_errors(1)
         } else {
             self.enter_kernel_if_needed()
         };
@@ -265,31 +259,23 @@ impl Uring {
         }
     }
 
-    /// Busy-polls for up to `for_`. Returns `false` if a completion is ready, and `true` on timeout
-    /// or wake-up.
+    /// Polls for up to `for_`, and yields the CPU between polls. Returns `false` if a completion is
+    /// ready, and `true` on timeout or wake-up.
     #[allow(clippy::disallowed_methods)] // the spin measures itself
     fn spin(&mut self, for_: Duration) -> bool {
         let start = Instant::now();
-        loop {
-            for _ in 0..SPINS_PER_CLOCK_READ {
-                if !self.is_completion_queue_empty() || self.has_undelivered_completions() {
-                    return false;
-                }
-                if self.wake_state.is_notified() {
-                    return true;
-                }
-                hint::spin_loop();
-            }
-            if start.elapsed() >= for_ {
+        while self.is_completion_queue_empty() && !self.has_undelivered_completions() {
+            if self.wake_state.is_notified() || start.elapsed() >= for_ {
                 return true;
             }
+            std::thread::yield_now();
         }
+        false
     }
 
     /// Calls `io_uring_enter` to submit the queue and wait for `want` completions.
     pub(super) fn enter_kernel_and_handle_errors(&mut self, want: u32) -> io::Result<()> {
         self.counters.enters += 1;
-        (self.queued_small_writes, self.sends_needing_wakeup) = (0, 0);
         self.counters.overflows += u64::from(self.uring.submission().cq_overflow());
         match self.enter_kernel(want) {
             Ok(submitted) => {

@@ -12,7 +12,7 @@
 //! Without client loops, which is the default on few cores, the raft loop serves clients itself.
 
 use crate::loops::background::Mailbox;
-use crate::loops::wait::WaitKind;
+use crate::loops::wait::Waiter;
 use crate::thread_group;
 use quorate_net::connection_set::{AnswerBudget, ConnectionId, ConnectionSet, Origin};
 use quorate_observe::clock::Clock;
@@ -76,7 +76,7 @@ pub struct ClientLoop {
     /// The Fetch responses that wait for their turn.
     fetch_responses: VecDeque<Answer>,
     should_stop: Arc<AtomicBool>,
-    wait_strategy: WaitKind,
+    waiter: Waiter,
     metrics: Arc<SetMetrics>,
 }
 
@@ -90,7 +90,7 @@ impl ClientLoop {
         response_budget: Arc<AnswerBudget>,
         mailboxes: ClientLane,
         should_stop: Arc<AtomicBool>,
-        wait_strategy: WaitKind,
+        waiter: Waiter,
         metrics: Arc<SetMetrics>,
     ) -> Self {
         Self {
@@ -102,7 +102,7 @@ impl ClientLoop {
             pending_batch: LaneIn::default(),
             fetch_responses: VecDeque::new(),
             should_stop,
-            wait_strategy,
+            waiter,
             metrics,
         }
     }
@@ -121,7 +121,8 @@ impl ClientLoop {
             self.connections.flush(&mut self.ring);
             self.connections.send_pieces(&mut self.ring);
             self.metrics.publish_set(&self.connections);
-            self.ring.turn(self.next_wait_mode(), &mut completions)?;
+            let wait = self.next_wait_mode();
+            self.ring.turn(wait, &mut completions)?;
             let now = self.clock.read().instant;
             for Completion { user, kind } in completions.drain(..) {
                 self.connections
@@ -191,7 +192,7 @@ impl ClientLoop {
         answer.give(&mut self.connections);
     }
 
-    fn next_wait_mode(&self) -> Wait {
+    fn next_wait_mode(&mut self) -> Wait {
         if !self.fetch_responses.is_empty() {
             return Wait::No;
         }
@@ -206,9 +207,7 @@ impl ClientLoop {
             return Wait::No;
         }
         let now = self.clock.read().instant;
-        let deadline = self.connections.next_deadline();
-        let timeout = deadline.map(|at| at.since(now));
-        self.wait_strategy.until(timeout)
+        self.waiter.until(now, self.connections.next_deadline())
     }
 }
 
@@ -250,7 +249,7 @@ mod tests {
             answers,
             lane,
             Arc::default(),
-            WaitKind::Block,
+            Waiter::default(),
             Arc::default(),
         )
     }

@@ -19,8 +19,8 @@
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::disk_budget::delays::WriteDelayTracker;
 use crate::loops::disk_budget::zeros::ZeroFillSelector;
-use crate::loops::flush_tuner::FlushTuner;
-use crate::loops::wait::WaitKind;
+use crate::loops::flush_tuner::{FlushTuner, GroupSample};
+use crate::loops::wait::Waiter;
 use crate::thread_group;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{Histogram, LogMetrics};
@@ -41,7 +41,9 @@ use std::sync::Arc;
 pub struct LogDriver {
     writer: LogWriter<FileDisk>,
     write_group_executor: GroupExecutor,
-    flush_tuner: Option<FlushTuner>,
+    flush_tuner: FlushTuner,
+    /// The time at which the last write group became durable.
+    last_flushed_at: Instant,
     background_jobs: Background,
     metrics: Arc<LogMetrics>,
     sync_latency: Arc<Histogram>,
@@ -87,7 +89,8 @@ impl LogDriver {
         Self {
             writer,
             write_group_executor: GroupExecutor::new(ops, method),
-            flush_tuner: None,
+            flush_tuner: FlushTuner::with_fixed_method(method),
+            last_flushed_at: Instant(0),
             background_jobs,
             metrics,
             sync_latency: Arc::default(),
@@ -113,8 +116,8 @@ impl LogDriver {
         }
     }
 
-    /// Sets the tuner that chooses the flush method by measuring the write groups.
-    pub(crate) fn with_flush_tuner(self, flush_tuner: Option<FlushTuner>) -> Self {
+    /// Sets the tuner that chooses how groups are flushed, by measuring them.
+    pub(crate) fn with_flush_tuner(self, flush_tuner: FlushTuner) -> Self {
         Self {
             flush_tuner,
             ..self
@@ -280,13 +283,21 @@ impl LogDriver {
         };
         let before = *self.writer.stats();
         let is_commit = group.batch_bytes() > 0;
+        let is_large = group.data.is_some();
         let event = self.writer.on_group_done(group, result)?;
         self.notify_if_group_written();
         if ring.rerouted_disk_op_count() != self.seen_thread_fallbacks {
             self.warn_of_thread_fallback(ring, now);
         }
         if is_commit {
-            self.measure_write_group(ring, times, &before);
+            let record_count = match event {
+                Some(LogEvent::Flushed(flushed)) => {
+                    flushed.end_offset.0.abs_diff(flushed.located.base_offset.0)
+                }
+                // These records count when the earlier group is durable too.
+                _ => 0,
+            };
+            self.measure_write_group(ring, times, is_large, record_count, &before);
             self.unreported_times = Some(times);
         }
         Ok(self.with_times(event))
@@ -298,21 +309,47 @@ impl LogDriver {
             Some(LogEvent::Flushed(_)) => self.unreported_times.take(),
             _ => None,
         };
-        event.map(|event| LogDone { event, times })
+        event.map(|event| LogDone {
+            event,
+            times,
+            do_groups_overlap: self.flush_tuner.plan().should_overlap,
+        })
     }
 
-    fn measure_write_group(&mut self, ring: &mut Ring, times: GroupTimes, before: &WriterStats) {
+    fn measure_write_group(
+        &mut self,
+        ring: &mut Ring,
+        mut times: GroupTimes,
+        is_large: bool,
+        record_count: u64,
+        before: &WriterStats,
+    ) {
         self.metrics.on_group(times, before, self.writer.stats());
         (self.sync_latency).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
+        let last_flushed_at = std::mem::replace(&mut self.last_flushed_at, times.flushed);
+        let has_overlapped = times.started < last_flushed_at;
+        if is_large && has_overlapped {
+            // The flushes of large groups take turns, and the wait is no property of this group.
+            times.started = last_flushed_at;
+        }
         let group =
             self.write_delays
                 .on_write_group_end(self.background_jobs.disk_budget(), times, bytes);
         self.zero_fill_policy.on_write_group(group);
-        if let Some(tuner) = &mut self.flush_tuner
-            && let Some(method) = tuner.record_write_latency(group.latency_ns.unsigned_abs())
-        {
-            self.write_group_executor.set_flush_method(ring, method);
+        let sample = GroupSample {
+            latency_ns: group.latency_ns.unsigned_abs(),
+            batch_count: self.writer.stats().batches - before.batches,
+            record_count,
+            is_large,
+            has_overlapped,
+        };
+        if let Some(plan) = self.flush_tuner.record(sample) {
+            self.write_group_executor
+                .set_flush_method(ring, plan.method);
+            self.write_group_executor
+                .limit_method_to_single_writes(plan.is_for_single_writes);
+            self.writer.set_journal_depth(plan.journal_depth());
         }
     }
 
@@ -406,7 +443,7 @@ pub struct LogLoop {
     background_jobs: Background,
     command_mailbox: Arc<Mailbox<Vec<LogCommand>>>,
     report_mailbox: Arc<Mailbox<LogReport>>,
-    wait_strategy: WaitKind,
+    waiter: Waiter,
 }
 
 const DISK_OP_TAGS: DiskOps = DiskOps { first: 1 };
@@ -418,8 +455,8 @@ impl LogLoop {
         self
     }
 
-    /// Sets the tuner that chooses the flush method by measuring the write groups.
-    pub(crate) fn with_flush_tuner(self, tuner: Option<FlushTuner>) -> Self {
+    /// Sets the tuner that chooses how groups are flushed, by measuring them.
+    pub(crate) fn with_flush_tuner(self, tuner: FlushTuner) -> Self {
         let driver = self.driver.with_flush_tuner(tuner);
         Self { driver, ..self }
     }
@@ -440,7 +477,7 @@ impl LogLoop {
         metrics: Arc<LogMetrics>,
         command_mailbox: Arc<Mailbox<Vec<LogCommand>>>,
         report_mailbox: Arc<Mailbox<LogReport>>,
-        wait_strategy: WaitKind,
+        waiter: Waiter,
     ) -> Self {
         let driver = LogDriver::new(
             writer,
@@ -457,7 +494,7 @@ impl LogLoop {
             background_jobs,
             command_mailbox,
             report_mailbox,
-            wait_strategy,
+            waiter,
         }
     }
 
@@ -479,11 +516,8 @@ impl LogLoop {
                 }
             }
             self.driver.start_io(&mut self.ring, now);
-            let timeout = self.driver.next_deadline().map(|at| at.since(now));
-            if let Err(error) = self
-                .ring
-                .turn(self.wait_strategy.until(timeout), &mut completions)
-            {
+            let wait = self.waiter.until(now, self.driver.next_deadline());
+            if let Err(error) = self.ring.turn(wait, &mut completions) {
                 panic!("the I/O engine of the log writer failed: {error}");
             }
             now = self.clock.instant();

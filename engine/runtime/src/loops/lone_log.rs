@@ -14,7 +14,7 @@ use quorate_ring::{Completion, Counters, Engine, Ring, RingConfig, RingError, Wa
 use quorate_storage::disk_io::{DiskOps, FlushMethod};
 use quorate_storage::{
     DerivedState, FileDisk, LogConfig, LogEvent, RecoveryError, StampedBatch, StorageError,
-    open_log,
+    WriterStats, open_log,
 };
 use std::io;
 use std::sync::Arc;
@@ -194,6 +194,12 @@ impl LoneLog {
             self.turn(Wait::Until { timeout: None })?;
         }
         Ok(())
+    }
+
+    /// Returns the log writer's statistics.
+    #[must_use]
+    pub fn stats(&self) -> &WriterStats {
+        self.driver.stats()
     }
 
     /// Returns the exclusive end offset of the appended records.

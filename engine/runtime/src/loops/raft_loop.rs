@@ -40,7 +40,7 @@ mod speed;
 pub(crate) mod state;
 mod work;
 
-pub use crate::loops::wait::WaitKind;
+pub use crate::loops::wait::Waiter;
 use cluster_refusals::ClusterIdRejections;
 pub use error::LoopError;
 pub use open_cluster::OpenCluster;
@@ -132,8 +132,8 @@ pub struct Parts {
     pub background: Background,
     /// The flags through which other threads request a shutdown.
     pub stop: StopRequest,
-    /// Whether the loop spins before sleeping.
-    pub wait: WaitKind,
+    /// The wait strategy.
+    pub waiter: Waiter,
     /// Number of unflushed bytes above which client requests are no longer read.
     pub unflushed_bytes_max: usize,
     /// The recorder of metrics and status for operators.
@@ -165,7 +165,7 @@ pub struct RaftLoop {
     log: Log,
     background_jobs: Background,
     stop_request: StopRequest,
-    wait_strategy: WaitKind,
+    waiter: Waiter,
     external_load: speed::ExternalLoad,
     telemetry: Observer,
     peer_problems: PeerProblemTracker,
@@ -216,7 +216,7 @@ impl RaftLoop {
             log: parts.log,
             background_jobs: parts.background,
             stop_request: parts.stop,
-            wait_strategy: parts.wait,
+            waiter: parts.waiter,
             external_load: speed::ExternalLoad::default(),
             telemetry: parts.observer,
             peer_problems: PeerProblemTracker::new(parts.problems),
@@ -447,6 +447,8 @@ impl RaftLoop {
                 }
                 if let LogEvent::Flushed(flushed) = &done.event {
                     self.background_jobs.durable_progress().on_flushed(flushed);
+                    self.waiter.on_commit(now.instant);
+                    self.peers.set_overlapping_writes(done.do_groups_overlap);
                 }
                 self.quorum_member.on_log_event(now, &done.event);
             }

@@ -7,14 +7,14 @@ use crate::loops::background::{Background, Mailbox};
 use crate::loops::flush_tuner::FlushTuner;
 use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
 use crate::loops::raft_loop::{Log, tags};
-use crate::loops::wait::WaitKind;
+use crate::loops::wait::{PollDeadline, Waiter};
 use crate::machine::kernel::may_deadlock_in_fsfreeze;
 use crate::machine::mount::may_block_on_write_submit;
 use crate::machine::write_cache::sync_writes_flush_cache;
 use crate::start::error::ServerError;
 use crate::thread_group;
 use layout::CpuLayout;
-use quorate_config::{IoEngine, ServerConfig};
+use quorate_config::{IoEngine, ServerConfig, Wait};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::loops::LoopRegistry;
 use quorate_observe::metrics::{Histogram, LogMetrics};
@@ -24,11 +24,6 @@ use quorate_storage::{FileDisk, LogWriter};
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
-use std::time::Duration;
-
-/// The longest an adaptive wait spins. Longer spins were measured to turn a disk write of 90 us
-/// into 4 ms when they share a CPU with the disk's interrupts.
-const SPIN_DURATION_MAX: Duration = Duration::from_micros(30);
 
 /// Submission queue size of the raft and client loops.
 const RING_ENTRIES: u32 = 4096;
@@ -49,7 +44,8 @@ pub(super) struct LoopPlacement {
     sync_writes_flush_cache: bool,
     layout: CpuLayout,
     client_loop_count: usize,
-    pub(super) wait_strategy: WaitKind,
+    wait_setting: Wait,
+    poll_deadline: PollDeadline,
     loop_registry: Arc<LoopRegistry>,
     /// Whether submitting a write may block on the disk.
     may_block_on_write_submit: bool,
@@ -65,20 +61,6 @@ impl LoopPlacement {
         loop_registry: Arc<LoopRegistry>,
     ) -> Self {
         let layout = CpuLayout::from_config(config);
-        let wait_strategy = match config.wait {
-            quorate_config::Wait::Block => WaitKind::Block,
-            quorate_config::Wait::Adaptive => WaitKind::Adaptive {
-                spin: SPIN_DURATION_MAX,
-            },
-            quorate_config::Wait::Auto
-                if layout.has_separate_log_thread && layout.has_spare_cpus =>
-            {
-                WaitKind::Adaptive {
-                    spin: SPIN_DURATION_MAX,
-                }
-            }
-            quorate_config::Wait::Auto => WaitKind::Block,
-        };
         Self {
             io_engine,
             may_fall_back_to_threads: config.io_engine == IoEngine::Auto,
@@ -88,7 +70,8 @@ impl LoopPlacement {
             sync_writes_flush_cache: sync_writes_flush_cache(&config.topic_dir()),
             layout,
             client_loop_count: config.client_loops,
-            wait_strategy,
+            wait_setting: config.wait,
+            poll_deadline: PollDeadline::default(),
             loop_registry,
             may_block_on_write_submit: may_block_on_write_submit(&config.topic_dir()),
         }
@@ -230,6 +213,18 @@ impl LoopPlacement {
         self.loop_registry.register(name, cpu, clock.instant());
     }
 
+    /// Returns the wait strategy of a loop. `index` is as in [`Self::register_and_pin_thread`].
+    pub(super) fn waiter(&self, index: usize) -> Waiter {
+        let wants_to_poll = match self.wait_setting {
+            Wait::Block => false,
+            Wait::Adaptive => true,
+            Wait::Auto => matches!(self.layout.loop_cpus.get(index), Some(Some(_))),
+        };
+        // Polling would use up a quota, and the kernel would then suspend the whole node.
+        let may_poll = wants_to_poll && !self.layout.has_cpu_quota;
+        Waiter::new(may_poll, self.poll_deadline.clone())
+    }
+
     /// Prepares the ring that writes the log for the limits of the host and its kernel.
     fn prepare_disk_ring(&self, ring: &mut Ring) -> Result<(), ServerError> {
         if self.may_block_on_write_submit && !self.layout.has_separate_log_thread {
@@ -255,9 +250,11 @@ impl LoopPlacement {
         metrics: Arc<LogMetrics>,
         syncs: Arc<Histogram>,
     ) -> Result<Log, ServerError> {
-        let tuner = self
-            .should_tune_flush_method
-            .then(|| FlushTuner::new(self.sync_writes_flush_cache));
+        let tuner = if self.should_tune_flush_method {
+            FlushTuner::comparing_methods(self.sync_writes_flush_cache)
+        } else {
+            FlushTuner::with_fixed_method(self.flush_method)
+        };
         if !self.layout.has_separate_log_thread {
             self.prepare_disk_ring(ring)?;
             let tag = u64::from(tags::LOG) << 56;
@@ -275,7 +272,7 @@ impl LoopPlacement {
         let (commands_out, commands_in) = sync_channel(1);
         let to_raft = Arc::clone(&reports);
         let background = background.clone();
-        let wait = self.wait_strategy;
+        let waiter = self.waiter(1);
         let placement = self.clone();
         spawn_node_thread("log", move || {
             let config = placement.disk_ring_config(LogLoop::RING_ENTRIES);
@@ -297,7 +294,7 @@ impl LoopPlacement {
                 metrics,
                 commands,
                 to_raft,
-                wait,
+                waiter,
             )
             .with_latency_histogram(syncs)
             .with_flush_tuner(tuner)

@@ -1,7 +1,6 @@
 //! Measures how much background work delays the groups of the log.
 
 use super::DiskBudget;
-use quorate_raft::Instant;
 use quorate_storage::{BLOCK_BYTES, GroupTimes};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -27,7 +26,6 @@ pub(crate) struct WriteDelayTracker {
     /// Number of zero-filling steps that had finished when the last write group started.
     zero_fill_steps_done: u64,
     other_io_steps_done: u64,
-    last_flushed_at: Instant,
 }
 
 impl WriteDelayTracker {
@@ -47,10 +45,11 @@ impl WriteDelayTracker {
         bytes: u64,
     ) -> WriteGroupTiming {
         budget.written_log_bytes.fetch_add(bytes, Relaxed);
-        // Full groups overlap.
-        let start = times.started.max(self.last_flushed_at);
-        self.last_flushed_at = times.flushed;
-        let latency_ns = times.flushed.0.saturating_sub(start.0).cast_signed();
+        let latency_ns = times
+            .flushed
+            .0
+            .saturating_sub(times.started.0)
+            .cast_signed();
         let class =
             ((bytes / BLOCK_BYTES as u64 + 1).ilog2() as usize).min(WRITE_SIZE_CLASS_COUNT - 1);
         let met_zeros = budget
@@ -94,7 +93,7 @@ mod tests {
         let mut zeros_delay_ms = |bytes, ms, meanwhile: &dyn Fn()| {
             delays.on_write_group_start(&budget);
             meanwhile();
-            let started = delays.last_flushed_at;
+            let started = quorate_raft::Instant(0);
             let times = GroupTimes {
                 started,
                 written: started,

@@ -32,8 +32,7 @@ impl RaftLoop {
             let wait = if self.quorum_member.stage() == Stage::Done || self.has_more_work() {
                 Wait::No
             } else {
-                self.wait_strategy
-                    .until(deadline.map(|at| at.since(worked)))
+                self.waiter.until(worked, deadline)
             };
             self.ring
                 .turn(wait, &mut self.completions)

@@ -17,8 +17,8 @@ use std::thread;
 #[derive(Clone, Debug)]
 pub(super) struct CpuLayout {
     pub has_separate_log_thread: bool,
-    /// Whether the raft loop and the log loop can each keep a CPU busy without delaying others.
-    pub has_spare_cpus: bool,
+    /// Whether a quota keeps the node from using all of its CPUs all the time.
+    pub has_cpu_quota: bool,
     /// The CPUs of the raft loop, the log writer and the client loops, in this order.
     pub loop_cpus: Vec<Option<usize>>,
     /// The CPUs that all threads other than the pinned loops must avoid.
@@ -70,11 +70,10 @@ impl CpuLayout {
 impl LayoutInputs<'_> {
     fn compute_layout(&self) -> CpuLayout {
         let isolated = isolated_cpus(self.sysfs_dir);
-        let has_spare_cpus = self.has_spare_cpus(&isolated);
         let has_separate_log_thread = match self.threading_mode {
             Cores::Fused => false,
             Cores::Split => true,
-            Cores::Auto => has_spare_cpus,
+            Cores::Auto => self.has_spare_cpus(&isolated),
         };
         let mut cores = match self.configured_cpus {
             Some(listed) => listed.iter().map(|cpu| vec![*cpu]).collect(),
@@ -101,11 +100,15 @@ impl LayoutInputs<'_> {
         let loop_cpus = cores.iter().map(|core| core.first().copied()).collect();
         CpuLayout {
             has_separate_log_thread,
-            has_spare_cpus,
+            has_cpu_quota: self.has_cpu_quota(),
             loop_cpus,
             reserved_cpus,
             unused_cpus,
         }
+    }
+
+    fn has_cpu_quota(&self) -> bool {
+        self.parallelism < self.allowed_cpus.len()
     }
 
     /// Returns whether the node has four CPUs, or three of which two are isolated for its loops.
@@ -114,8 +117,12 @@ impl LayoutInputs<'_> {
             .pinnable_cpus
             .iter()
             .filter(|cpu| !self.allowed_cpus.contains(cpu));
-        let has_quota = self.parallelism < self.allowed_cpus.len();
-        let total = self.parallelism + if has_quota { 0 } else { added.count() };
+        let added = if self.has_cpu_quota() {
+            0
+        } else {
+            added.count()
+        };
+        let total = self.parallelism + added;
         let candidates = if self.configured_cpus.is_some() {
             &self.pinnable_cpus
         } else {

@@ -103,7 +103,7 @@ impl Node {
             let connections = self.new_connection_set(ListenerKind::Client, 0, limits.clone());
             let unread = Arc::clone(&limits.answers);
             let stop = Arc::clone(stop);
-            let wait = placement.wait_strategy;
+            let wait = placement.waiter(2 + index);
             let to_raft = Arc::clone(&requests);
             let metrics = Arc::clone(&self.metrics.clients[index]);
             let placement = placement.clone();

@@ -111,7 +111,7 @@ impl Node {
             log,
             background,
             stop,
-            wait: placement.wait_strategy,
+            waiter: placement.waiter(0),
             unflushed_bytes_max: self.config.unflushed_bytes_max,
             problems,
             observer,
