@@ -28,3 +28,13 @@ pub(crate) fn fix_segment_mark_crc(block: &mut [u8]) {
     let (content, crc) = block.split_at_mut(MARK_BYTES - 4);
     crc.copy_from_slice(&crc32c(content).to_be_bytes());
 }
+
+/// Recomputes the checksum of each sector of `segment` that begins with a stamp of the journal.
+pub(crate) fn fix_journal_stamp_crcs(segment: &mut [u8]) {
+    for (sector, to_end) in segment.rchunks_exact_mut(512).zip(1..) {
+        if sector.starts_with(b"QRJ1") {
+            let crc = crc32c(&sector[8..]) ^ to_end;
+            sector[4..8].copy_from_slice(&crc.to_be_bytes());
+        }
+    }
+}

@@ -1,10 +1,10 @@
 //! Fuzzes the recovery of a damaged data directory. Opening the log must either fail with an error,
 //! or yield a log that is readable to its end and reopens with the same end offset.
 
-use crate::checksums::{fix_batch_crcs, fix_segment_mark_crc};
+use crate::checksums::{fix_batch_crcs, fix_journal_stamp_crcs};
 use crate::source::FuzzInput;
 use bytes::Bytes;
-use quorate_format::{BatchBuilder, BatchHeader, MARK_BYTES, NewRecord, batches};
+use quorate_format::{BatchBuilder, BatchHeader, NewRecord, batches};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
@@ -142,11 +142,11 @@ fn apply_fuzzed_file_edit(disk: &SimDisk, source: &mut FuzzInput<'_>) {
             overwrite(file, at, &bytes);
             fix_batch_crcs(file);
         }),
-        // Count the position from the end of the file, where the marks are.
+        // Count the position from the end of the file, where the journal is.
         _ => disk.edit(&path, |file| {
             let at = file.len().saturating_sub(at);
             overwrite(file, at, &bytes);
-            fix_segment_mark_crcs(file);
+            fix_journal_stamp_crcs(file);
         }),
     }
 }
@@ -154,13 +154,6 @@ fn apply_fuzzed_file_edit(disk: &SimDisk, source: &mut FuzzInput<'_>) {
 fn overwrite(file: &mut [u8], at: usize, bytes: &[u8]) {
     let count = bytes.len().min(file.len() - at);
     file[at..at + count].copy_from_slice(&bytes[..count]);
-}
-
-/// Recomputes the checksums of the last two mark slots of a segment.
-fn fix_segment_mark_crcs(file: &mut [u8]) {
-    for slot in file.rchunks_exact_mut(MARK_BYTES).take(2) {
-        fix_segment_mark_crc(slot);
-    }
 }
 
 /// Reads the whole log through the path that serves lagging replicas, and returns the offset

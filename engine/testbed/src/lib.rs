@@ -16,6 +16,7 @@ mod builder;
 mod cluster;
 mod conversation;
 pub mod http;
+mod journal;
 pub mod loop_device;
 mod machine;
 mod model_disk;
@@ -36,6 +37,7 @@ pub use cluster::{
     process::Process,
 };
 pub use conversation::Witness;
+pub use journal::wait_for_placement;
 pub use machine::{MachineLock, PortBlock, needs_file_system_override};
 pub use model_disk::{DiskIoCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};

@@ -83,8 +83,10 @@ fn directory_copied_during_writes_restores_the_writes_made_before_the_copy() {
     let mut members = Members::new(1, "").started();
     let segment = "wal/__cluster_metadata-0/00000000000000000000.log";
     members.session(0).run("puts a");
+    members.wait_for_placement(0);
     members.shell(&format!("head -c 65536 m0.etcd/member/{segment} > front"));
     members.session(0).run("puts b c d");
+    members.wait_for_placement(0);
     members.kill(0);
     members.shell(&format!(
         "cp -r m0.etcd/member copy; dd if=front of=copy/{segment} conv=notrunc"

@@ -12,10 +12,12 @@ fn backup_copied_from_a_running_member_starts_only_with_the_suggested_flag() {
     let mut members = Members::new(1, "").started();
     let segment = "m0.etcd/member/wal/__cluster_metadata-0/00000000000000000000.log";
     members.session(0).run("puts a");
+    members.wait_for_placement(0);
     members.shell(&format!(
         "cp m0.etcd/member-mark.json .; head -c 65536 {segment} > front"
     ));
     members.session(0).run("puts b c d");
+    members.wait_for_placement(0);
     members.kill(0);
     members.shell(&format!(
         "cp member-mark.json m0.etcd; dd if=front of={segment} conv=notrunc"

@@ -198,6 +198,12 @@ impl Members {
         self.cluster.directory().join(name).display().to_string()
     }
 
+    /// Waits until all records of `member` are in their place in the segment.
+    pub fn wait_for_placement(&self, member: usize) {
+        let log = format!("m{member}.etcd/member/wal/__cluster_metadata-0");
+        quorate_testbed::wait_for_placement(&self.cluster.directory().join(log));
+    }
+
     pub fn port(&self, number: u16) -> u16 {
         self.cluster.base_port() + number
     }

@@ -40,6 +40,10 @@ fn files_move_into_member_at_any_state_version_and_the_last_release_still_opens_
     for (release, version) in [(VERSION_1, 1), (VERSION_2, 2)] {
         let mut members = stored_member(release);
         assert_starts_with_its_data_in_member(&mut members);
+        // The last release cannot read the journal of a killed member, which a clean stop removes.
+        members.start(0);
+        members.session(0).run(HAS_STORED_KEYS);
+        members.stop(0);
 
         members.program = last_release();
         members.start(0);

@@ -36,6 +36,15 @@ fn first_batch(bytes: &[u8]) -> Option<Batch<'_>> {
 /// # Panics
 /// Panics if the offsets have a gap or the log ends before `end_offset`.
 pub fn committed_bytes(log_dir: &Path, end_offset: i64) -> Vec<u8> {
+    // The newest batches of a running node may not be in their place yet.
+    let read = || placed_bytes(log_dir, end_offset);
+    quorate_testbed::wait_for(
+        &format!("{} to reach {end_offset}", log_dir.display()),
+        read,
+    )
+}
+
+fn placed_bytes(log_dir: &Path, end_offset: i64) -> Option<Vec<u8>> {
     let mut committed = Vec::new();
     let mut next_offset = 0;
     for segment in segments(log_dir) {
@@ -53,8 +62,7 @@ pub fn committed_bytes(log_dir: &Path, end_offset: i64) -> Vec<u8> {
             rest = &rest[batch.bytes.len()..];
         }
     }
-    assert_eq!(next_offset, end_offset, "{} ends early", log_dir.display());
-    committed
+    (next_offset == end_offset).then_some(committed)
 }
 
 /// Returns whether a segment ends with its last batch, instead of with preallocated space.

@@ -21,6 +21,7 @@ fn killed_voter(records: usize) -> TestResult<Voters> {
     let mut voter = fixed_voter().start()?;
     if records > 0 {
         voter.append(&"a record\n".repeat(records))?;
+        quorate_testbed::wait_for_placement(&voter.log_dir(1));
     }
     voter.kill(1)?;
     Ok(voter)

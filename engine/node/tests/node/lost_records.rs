@@ -8,7 +8,7 @@ use crate::common::{
     run_to_exit, voter, wait_for,
 };
 use quorate_format::batches;
-use quorate_testbed::Voters;
+use quorate_testbed::{Voters, wait_for_placement};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -44,6 +44,7 @@ impl KilledVoter {
         for count in [10, 1000] {
             voter.start_all()?;
             voter.append(&records(count))?;
+            wait_for_placement(&log);
             voter.kill(1)?;
         }
         let segments = segments(&log);

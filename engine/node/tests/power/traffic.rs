@@ -5,7 +5,7 @@ use crate::common::keys::set_policy;
 use crate::common::{RawClient, TestResult, WAIT_TIMEOUT, batch, voter, wait_for, watermarks};
 use crate::harness::{Trial, trial};
 use quorate_format::{BatchBuilder, NewRecord};
-use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, Voters};
+use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, Voters, wait_for_placement};
 use std::path::Path;
 use std::time::Duration;
 
@@ -78,20 +78,21 @@ impl Node {
         Ok(())
     }
 
-    /// Waits until a commit needs only two disk writes. This shows that the segment is zero-filled,
-    /// because a commit otherwise also writes to the file system's journal.
-    fn wait_for_two_requests_a_commit(&self) -> TestResult {
+    /// Waits until a lone commit causes only three disk writes: its entry in the log's journal, its
+    /// placement, and the entry that records that. This shows that the segment is zero-filled,
+    /// because a placement otherwise also writes to the file system's journal.
+    fn wait_for_three_requests_a_commit(&self) -> TestResult {
         let mut client = RawClient::connect(&self.voters.address(1))?;
         client.wait_for_responses(WAIT_TIMEOUT)?;
-        // These rounds append much less than a segment holds.
+        // Each record reaches a new block. These rounds append much less than a segment holds.
+        let record = batch(&[7; 5_000]);
         let mut rounds = 0..200;
-        wait_for("commits with two requests", || {
+        wait_for("a commit with three requests", || {
             assert!(rounds.next().is_some(), "the segment has no zeros");
             let before = self.disk.io_counts().writes;
-            for _ in 0..20 {
-                assert_eq!(client.produce(&batch(b"lone")).unwrap().error, 0);
-            }
-            (self.disk.io_counts().writes - before == 40).then_some(())
+            assert_eq!(client.produce(&record).unwrap().error, 0);
+            wait_for_placement(&self.voters.log_dir(1));
+            (self.disk.io_counts().writes - before == 3).then_some(())
         });
         Ok(())
     }
@@ -127,12 +128,12 @@ fn each_byte_crosses_once(file_system: FileSystem) -> TestResult {
     });
     let read = percent(node.disk.io_counts().read_bytes - counts[0].read_bytes);
     assert!(read <= 10, "retention has read {read} %");
-    node.wait_for_two_requests_a_commit()?;
+    node.wait_for_three_requests_a_commit()?;
 
     node.load(WARM_UP, drop)?;
     node.voters.kill(1)?;
     node.voters.start_all()?;
-    node.wait_for_two_requests_a_commit()
+    node.wait_for_three_requests_a_commit()
 }
 
 fn compaction_reads_once() -> TestResult {

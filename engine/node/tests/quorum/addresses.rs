@@ -61,6 +61,7 @@ fn is_in_log(voters: &Voters, id: i32, address: &str) -> bool {
     let (host, port) = address.split_once(':').expect("an address");
     let port: u16 = port.parse().expect("a port");
     let wanted = [host.as_bytes(), &port.to_be_bytes()].concat();
+    quorate_testbed::wait_for_placement(&voters.log_dir(id));
     let files = fs::read_dir(voters.log_dir(id)).expect("a log");
     let paths = files.map(|file| file.expect("a file").path());
     let mut segments = paths.filter(|path| path.extension().is_some_and(|it| it == "log"));

@@ -1,6 +1,7 @@
 //! Tests that `quorate recover` accepts the files of a running node, copied at different moments.
 
 use crate::common::{Started, TOPIC, TestResult, assert_refused};
+use quorate_testbed::wait_for_placement;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -43,10 +44,12 @@ fn copy_of_a_running_node_needs_recovery_to_start_and_corrupt_copies_are_rejecte
     nodes.wait_for_bootstrap(1);
     let dir = nodes.dir(1).display().to_string();
     let log = nodes.dir(1).join(format!("{TOPIC}-0"));
+    wait_for_placement(&log);
     let early = read_files(&log)?;
     for _ in 0..3 {
         nodes.put("later", "yes");
     }
+    wait_for_placement(&log);
     let late = read_files(&log)?;
     // A restart rolls the segment and begins an epoch.
     nodes.start(1);

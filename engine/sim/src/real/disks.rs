@@ -18,7 +18,7 @@ const NON_LOG_FILES: [&str; 2] = ["quorum-state", "segment.spare"];
 pub(super) fn read_log(node: NodeId, dir: &Path) -> io::Result<Result<LogCopy, Violation>> {
     let mut log = LogCopy::default();
     for segment in list_segments(dir)? {
-        let bytes = fs::read(segment)?;
+        let bytes = quorate_format::with_batches_placed(&fs::read(segment)?);
         // The last batch is followed by zeros or by an incomplete write group.
         for entry in entries_in(&bytes).map_while(Result::ok) {
             if let Err(violation) = log.push(node, entry) {

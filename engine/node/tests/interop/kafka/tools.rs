@@ -85,6 +85,7 @@ fn kafkas_tools_describe_the_quorum_and_read_its_log() -> TestResult {
     // segment has no padding.
     let segment = voters.log_dir(id).join("00000000000000000000.log");
     let dump = ["--print-data-log", "--files", &segment.to_string_lossy()];
+    quorate_testbed::wait_for_placement(&voters.log_dir(id));
     let live = run_tool(&kafka, "DumpLogSegments", &dump).stdout;
     stop_and_compare(&mut voters)?;
     let closed = tool(&kafka, "DumpLogSegments", &dump);
