@@ -72,7 +72,8 @@ pub(crate) fn run_member(arguments: &MemberArguments) -> Outcome<()> {
     let sockets = member_blocking::connect(arguments.listen, &arguments.follower)?;
     let served = match arguments.engine {
         Engine::Blocking => member_blocking::serve(sockets, &arguments.dir),
-        Engine::Ring => member_ring::serve(sockets, &arguments.dir, arguments.spin),
+        Engine::Ring => member_ring::serve(sockets, &arguments.dir, arguments.spin, 1),
+        Engine::Overlap => member_ring::serve(sockets, &arguments.dir, arguments.spin, 2),
     };
     served.or_else(|error| {
         if is_hang_up(error.as_ref()) {
@@ -115,10 +116,11 @@ pub(crate) fn measure(
 }
 
 /// Returns a floor that starts new, unpinned members for each run.
-pub(crate) fn subject(engine: Engine, site: &Site) -> Subject<'static> {
+pub(crate) fn subject(engine: Engine, should_spin: bool, site: &Site) -> Subject<'static> {
     let site = site.clone();
     let way = FloorConfig {
         engine,
+        should_spin,
         ..way::all_configs(1)[0]
     };
     Subject::new(names::FLOOR, move |plan| {

@@ -212,8 +212,8 @@ impl Session<'_> {
         self.begin_step(2, "Quorate and the floor of these hosts")?;
         self.page.add_paragraph(
             "The floor does the disk and network work of a commit without any protocol. The \
-             distance between both lines is what Quorate adds. For one client, the table shows the \
-             faster of two floors: with blocking calls, and with asynchronous I/O.",
+             distance between both lines is what Quorate adds. The table shows the fastest floor \
+             for each load: with blocking calls, or with one or two asynchronous writes in flight.",
         );
         if fleet.hosts.iter().any(|host| !host.info.has_uring) {
             self.page.add_paragraph(
@@ -227,6 +227,8 @@ impl Session<'_> {
                 .with_variant("(blocking)", Plan::has_one_client),
             Subject::new(FLOOR, |plan| fleet.run_floor("ring", plan))
                 .with_variant("(ring)", |_| true),
+            Subject::new(FLOOR, |plan| fleet.run_floor("overlap", plan))
+                .with_variant("(overlapping)", |_| true),
             Subject::new(QUORATE, |plan| quorum.run(plan)),
         ];
         self.sweep_loads("load", &subjects)?;

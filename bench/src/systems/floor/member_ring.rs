@@ -7,19 +7,19 @@ use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
 use crate::measure::Outcome;
 use crate::measure::machine::new_ring;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, Wait};
+use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The time to busy-poll before sleeping. Spinning for longer than a flush would only waste CPU.
-const SPIN_TIME: Duration = Duration::from_micros(50);
+/// The time to poll before sleeping, which is as long as a node polls after a commit.
+const SPIN_TIME: Duration = Duration::from_millis(200);
 
 /// The peer index of the upstream connection. Followers start at 1, and sockets use the index as
 /// their completion tag.
 const UPSTREAM_PEER: usize = 0;
-const DISK_TAG: u64 = 1001;
 const RECEIVE_BYTES: usize = 256 << 10;
 const WRITE_BYTES_MAX: usize = 1 << 20;
 
@@ -33,8 +33,8 @@ struct Outbox {
 
 struct Member {
     outboxes: Vec<Outbox>,
-    /// The buffer for writes, unless a write is in flight.
-    write_buffer: Option<AlignedBuf>,
+    /// The buffers of the writes that are not in flight.
+    write_buffers: Vec<AlignedBuf>,
     file_position: u64,
     ring: Ring,
     peers: Vec<Arc<OwnedFd>>,
@@ -42,13 +42,15 @@ struct Member {
     quorum: Quorum,
     /// The highest frame number received.
     received_frame: u64,
-    flushing_frame: Option<u64>,
+    /// The last frame of each write that is in flight or waits for an earlier one, and whether the
+    /// write is durable.
+    flushing_frames: VecDeque<(u64, bool)>,
     acked_frame: u64,
     is_upstream_closed: bool,
 }
 
-/// Serves until the upstream closes.
-pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Outcome<()> {
+/// Serves until the upstream closes, with at most `depth` writes in flight.
+pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool, depth: usize) -> Outcome<()> {
     let ring = new_ring(32)?;
     let file = Arc::new(disk::create_file(dir)?.into());
     let mut peers: Vec<Arc<OwnedFd>> = vec![Arc::new(sockets.accept()?.into())];
@@ -61,13 +63,15 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Outcome<()> {
     let mut member = Member {
         quorum: Quorum::new(peers.len()),
         outboxes: vec![Outbox::default(); peers.len()],
-        write_buffer: Some(AlignedBuf::zeroed(WRITE_BYTES_MAX)),
+        write_buffers: (0..depth)
+            .map(|_| AlignedBuf::zeroed(WRITE_BYTES_MAX))
+            .collect(),
         file_position: 0,
         ring,
         peers,
         file,
         received_frame: 0,
-        flushing_frame: None,
+        flushing_frames: VecDeque::new(),
         acked_frame: 0,
         is_upstream_closed: false,
     };
@@ -143,12 +147,8 @@ impl Member {
             }
             CompletionKind::Wrote { buf, result } => {
                 assert_eq!(result?, buf.len());
-                self.write_buffer = Some(buf);
-            }
-            CompletionKind::Flushed(result) => {
-                result?;
-                let number = self.flushing_frame.take().expect("one write at a time");
-                self.quorum.on_flushed(0, number);
+                self.write_buffers.push(buf);
+                self.on_durable(completion.user);
             }
             other => panic!("never asked for: {other:?}"),
         }
@@ -175,25 +175,37 @@ impl Member {
         self.receive(peer, buf);
     }
 
-    /// Writes and flushes as many bytes as have arrived, unless a write is in flight. Frames that
-    /// arrive in the meantime share the next write.
+    /// Records that the write up to `frame` is durable. It counts once all earlier writes are.
+    fn on_durable(&mut self, frame: u64) {
+        for (last, is_durable) in &mut self.flushing_frames {
+            *is_durable |= *last == frame;
+        }
+        while let Some((last, _)) = self
+            .flushing_frames
+            .pop_front_if(|(_, is_durable)| *is_durable)
+        {
+            self.quorum.on_flushed(0, last);
+        }
+    }
+
+    /// Writes as many bytes as have arrived synchronously, unless all buffers are in flight. Frames
+    /// that arrive in the meantime share the next write.
     fn write_received(&mut self) {
-        let flushed = self.quorum.flushed_frame(0);
-        if self.flushing_frame.is_none()
-            && self.received_frame > flushed
-            && let Some(mut blocks) = self.write_buffer.take()
+        let newest = self.flushing_frames.back();
+        let written = newest.map_or(self.quorum.flushed_frame(0), |(last, _)| *last);
+        if self.received_frame > written
+            && let Some(mut blocks) = self.write_buffers.pop()
         {
             let bytes =
-                ((self.received_frame - flushed) as usize * FRAME_BYTES).min(WRITE_BYTES_MAX);
-            let number = flushed + (bytes / FRAME_BYTES) as u64;
+                ((self.received_frame - written) as usize * FRAME_BYTES).min(WRITE_BYTES_MAX);
+            let number = written + (bytes / FRAME_BYTES) as u64;
             blocks.set_len(bytes.next_multiple_of(disk::BLOCK_BYTES));
             blocks.fill(number as u8 | 1);
             let position = self.file_position % (disk::FILE_BYTES - WRITE_BYTES_MAX as u64);
             self.file_position += blocks.len() as u64;
             self.ring
-                .write(&self.file, position, blocks, DISK_TAG, true);
-            self.ring.fdatasync(&self.file, DISK_TAG);
-            self.flushing_frame = Some(number);
+                .write_dsync(&self.file, position, blocks, number, false);
+            self.flushing_frames.push_back((number, false));
         }
     }
 

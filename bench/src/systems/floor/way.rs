@@ -10,8 +10,10 @@ use std::fmt;
 pub(crate) enum Engine {
     /// One thread of plain system calls.
     Blocking,
-    /// One io_uring, a write linked to its flush.
+    /// One io_uring, with one synchronous write in flight.
     Ring,
+    /// One io_uring, with two synchronous writes in flight.
+    Overlap,
 }
 
 /// The CPU to which each role is pinned. `None` leaves the placement to the scheduler.

@@ -168,9 +168,14 @@ impl RunningSystems {
         let (nodes, subjects): StartedSystem = match system {
             System::Floor => {
                 let subjects = vec![
-                    floor::subject(Engine::Blocking, site)
+                    floor::subject(Engine::Blocking, false, site)
                         .with_variant("(blocking)", Plan::has_one_client),
-                    floor::subject(Engine::Ring, site).with_variant("(ring)", suits_one_connection),
+                    floor::subject(Engine::Ring, false, site)
+                        .with_variant("(ring)", suits_one_connection),
+                    floor::subject(Engine::Overlap, false, site)
+                        .with_variant("(overlapping)", suits_one_connection),
+                    floor::subject(Engine::Overlap, true, site)
+                        .with_variant("(overlapping, polling)", suits_one_connection),
                 ];
                 (Rc::new(Processes::new(&site.base_dir)?), subjects)
             }
