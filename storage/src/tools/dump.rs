@@ -195,7 +195,8 @@ pub struct Dump {
 struct OpenDumpFile {
     path: PathBuf,
     scanner: BatchScanner<Box<LogFile>>,
-    has_read_journal: bool,
+    /// The position at which the file was last read anew, together with its journal.
+    reread_at: Option<u64>,
     /// The offset after the last listed batch. At first, it comes from the name of a segment.
     next_offset: Offset,
 }
@@ -218,7 +219,7 @@ impl Iterator for Dump {
                             next_offset: base.unwrap_or_default(),
                             path,
                             scanner,
-                            has_read_journal: false,
+                            reread_at: None,
                         });
                     }
                     Err(source) => return self.stop_with_error(DumpError::Io { path, source }),
@@ -267,15 +268,20 @@ impl Dump {
             Err(ScanError::Fault(fault)) => fault,
         };
         let may_be_active = self.remaining_files.len() < UNSEALED_SEGMENTS_MAX;
-        if may_be_active && !current.has_read_journal {
+        let is_zeroed = is_batch_header_zeroed(&current.scanner).map_err(io_error)?;
+        // A running node may have placed more batches since the scanner read these bytes.
+        let needs_reread = current
+            .reread_at
+            .is_none_or(|at| at < position && !is_zeroed);
+        if may_be_active && needs_reread {
             // The newest batches may be only in the journal.
             let journal = read_unplaced_batches(current.scanner.file(), None, position);
             let (unplaced, capacity) = journal.unwrap_or((Default::default(), u64::MAX));
             current.scanner.overlay(unplaced, capacity);
-            current.has_read_journal = true;
+            current.reread_at = Some(position);
             return self.next_batch();
         }
-        if may_be_active && is_batch_header_zeroed(&current.scanner).map_err(io_error)? {
+        if may_be_active && is_zeroed {
             if has_lost_records(current.scanner.file(), current.next_offset) {
                 let path = path.clone();
                 return Err(DumpError::DamagedJournal { path, position });

@@ -12,11 +12,12 @@
 //! acknowledged records are lost. But all records that were in their place when the copy began are
 //! intact and precede the first zeros, so a recovery, which begins a new history, can keep them.
 //! The writer places records within 200 ms of their commit.
+//!
+//! A damaged journal leaves the same picture, and a recovery is the only way out for a sole voter.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::RecoveryError;
-use crate::log::journal::has_lost_records;
 use crate::log::known_end::END_CHECKPOINT_FILE_NAME;
 use crate::log::log_start::LOG_START_FILE_NAME;
 use crate::log::marks::{
@@ -71,9 +72,7 @@ pub(super) fn read_live_copy(
     };
     let is_end_explained = match torn {
         Some(torn) => {
-            let segment = FileDisk.open(&torn.segment, OpenMode::Read).ok()?;
-            !has_lost_records(&segment, found.log_end)
-                && is_batch_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?
+            is_batch_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?
         }
         None => *position > 0,
     };

@@ -302,9 +302,9 @@ fn read_surviving_dir(
     let surviving_log = remains?;
     if surviving_log.is_copy_of_running_node {
         print_line(format_args!(
-            "{} looks like a copy of a running node. Its records before offset {} are kept. \
-             The files do not show how many later records the node had. If it is no copy, its disk \
-             has lost them, and another voter may still have them",
+            "{} looks like a copy of a running node, or the journal of its last segment is \
+             damaged. Its records before offset {} are kept, and any later ones are dropped. If it \
+             is no copy, another voter may still have them",
             dir.display(),
             surviving_log.summary.log_end
         ))?;

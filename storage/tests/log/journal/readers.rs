@@ -119,7 +119,7 @@ fn offline_tools_see_batches_that_are_only_in_the_journal() {
 }
 
 #[test]
-fn damaged_entry_fails_a_dump_and_does_not_pass_for_a_live_copy() {
+fn damaged_entry_fails_a_dump_and_only_a_recovery_drops_its_records() {
     let (_home, dir, driver) = real_log();
     drop(driver);
     let path = dir.join(FIRST_SEGMENT);
@@ -131,7 +131,8 @@ fn damaged_entry_fails_a_dump_and_does_not_pass_for_a_live_copy() {
     let error = listed.pop().unwrap().unwrap_err().to_string();
     assert!(error.contains("the journal is damaged"), "{error}");
     assert_eq!(listed.len(), 4);
-    assert!(SurvivingLog::read_allowing_live_copy(&dir, DirectoryId::default()).is_err());
+    let survivor = SurvivingLog::read_allowing_live_copy(&dir, DirectoryId::default()).unwrap();
+    assert_eq!(survivor.summary.log_end, Offset(4));
     trim_live_copy(&dir).unwrap();
     assert!(fs::read(&path).unwrap() == segment);
 }
