@@ -173,6 +173,8 @@ async fn keys_survive_compaction_and_restore_and_a_stale_watch_must_relist() -> 
         matches!(result, Err(KeyError::ListAgain(_))).then_some(())
     });
     next(Offset(tombstone.0 + 1)).await?;
+    // Without a retention, a snapshot that finishes during the backup would make it fail.
+    set_compact(&voter, "86400000");
     let backup = scratch_dir();
     let backup = backup.path().join("backup");
     save(&voter, &backup);
