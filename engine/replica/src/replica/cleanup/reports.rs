@@ -101,6 +101,11 @@ impl Replica {
         if removed_end == CleanupReport::REMOVAL_IN_PROGRESS || self.is_retention_behind_leader() {
             return vec![self.raft.node_id()];
         }
-        self.raft.voters_with_unconfirmed_retention(removed_end)
+        // Only data records matter. An emptied snapshot's earliest offset also counts the control
+        // records at its end, which a voter that has compacted since then never reports.
+        let readable_from = self.snapshot().and_then(|info| info.readable_from);
+        let removed_data_end = readable_from.map_or(removed_end, |from| from.min(removed_end));
+        self.raft
+            .voters_with_unconfirmed_retention(removed_data_end)
     }
 }

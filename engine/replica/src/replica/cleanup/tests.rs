@@ -260,6 +260,30 @@ fn enabling_key_conditions_waits_for_the_old_leaders_retention_report() {
     }
 }
 
+#[test]
+fn enabling_key_conditions_does_not_wait_for_followers_that_have_compacted_since_a_removal() {
+    let mut quorum = Quorum::new(DELETE);
+    fill(&mut quorum);
+    // The removed range then ends with a control record.
+    let leader = quorum.follower();
+    quorum.elect(leader);
+    quorum.advance_time(80_000);
+    quorum.nodes[leader].holds_snapshots = true;
+    quorum.set(COMPACT);
+    fill(&mut quorum);
+    quorum.advance_time(25_000);
+    quorum.set(&["cleanup.policy=keep"]);
+    quorum.nodes[leader].holds_snapshots = false;
+    quorum.advance_time(5_000);
+    let now = quorum.now(leader);
+    let awaited = quorum.replica(leader).voters_blocking_policy_change(
+        now,
+        CleanupPolicy::default(),
+        ConditionSupport::On,
+    );
+    assert!(awaited.is_empty(), "{awaited:?}");
+}
+
 fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<Mutant>) -> bool {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
