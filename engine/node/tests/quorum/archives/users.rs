@@ -22,6 +22,11 @@ pub(super) fn voter_with_users(names: &[&str]) -> TestResult<Started> {
     for name in names {
         add_user(&nodes, name);
     }
+    // Until a background thread has written this file, a restart checks the node's own acls.txt.
+    let marker = nodes.dir(1).join("quorate-switched");
+    quorate_testbed::wait_for("the marker of users in the log", || {
+        marker.exists().then_some(())
+    });
     Ok(nodes)
 }
 
