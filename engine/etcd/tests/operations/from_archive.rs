@@ -43,7 +43,10 @@ fn flag_that_stays_set_restores_only_once() {
     members.shell("rm -r m0.etcd");
     members.start(0);
     members.wait_for_peer_port(0);
-    members.shell("test -e m0.etcd/member/wal/quorate-restoring");
+    let marker = members.path("m0.etcd/member/wal/quorate-restoring");
+    members.wait_for("the marker of a restore", || {
+        std::fs::metadata(&marker).ok()
+    });
     (1..3).for_each(|member| members.start(member));
     expect_keys(&members, 0, "a, c");
     update_archive(&members);
