@@ -120,6 +120,9 @@ pub(crate) fn round_up_to_block(position: u64) -> u64 {
 /// The default journal takes this fraction of the segment's capacity, so that it shrinks with the
 /// segments of a quota or a full disk.
 const JOURNAL_CAPACITY_DIVISOR: u64 = 32;
+/// The smallest journal in which an entry without batches has two blocks. Only the segments with
+/// which a node starts on a full disk are too small to get it.
+const DEFAULT_JOURNAL_BLOCKS_MIN: u64 = 8;
 /// The largest default journal in blocks, which is 1 MiB.
 const DEFAULT_JOURNAL_BLOCKS_MAX: u64 = 256;
 /// The journal blocks of the largest group that is written twice. They hold 32 KiB of batches.
@@ -140,10 +143,11 @@ impl SegmentLayout {
     /// one), and with the default journal for that size.
     pub(crate) fn with_data_capacity(data_bytes: u64) -> Self {
         let data_blocks = (data_bytes / BLOCK_BYTES_U64).max(1);
+        let blocks_min = (data_blocks / 2).clamp(JOURNAL_BLOCKS_MIN, DEFAULT_JOURNAL_BLOCKS_MIN);
         Self {
             data_bytes: data_blocks * BLOCK_BYTES_U64,
             journal_blocks: (data_blocks / JOURNAL_CAPACITY_DIVISOR)
-                .clamp(JOURNAL_BLOCKS_MIN, DEFAULT_JOURNAL_BLOCKS_MAX),
+                .clamp(blocks_min, DEFAULT_JOURNAL_BLOCKS_MAX),
         }
     }
 
@@ -255,7 +259,8 @@ mod tests {
         assert_eq!(SegmentLayout::of_file(16384, 4), None);
         assert_eq!(SegmentLayout::of_file(24000, 4), None);
         let blocks = |bytes| SegmentLayout::with_data_capacity(bytes).journal_blocks();
-        assert_eq!([64 << 10, 1 << 20, 64 << 20].map(blocks), [4, 8, 256]);
+        let sizes = [16 << 10, 64 << 10, 2 << 20, 64 << 20];
+        assert_eq!(sizes.map(blocks), [4, 8, 16, 256]);
     }
 
     #[test]

@@ -22,5 +22,5 @@ pub fn wait_for_placement(log_dir: &Path) {
 
 fn is_all_placed(segment: &[u8]) -> bool {
     let newest = JournalImage::at_end_of(segment).and_then(|journal| journal.newest_entry());
-    newest.is_none_or(|entry| entry.placed_position == entry.mark.end_position)
+    newest.is_none_or(|whole| whole.entry.placed_position == whole.entry.mark.end_position)
 }

@@ -119,6 +119,15 @@ pub const fn journal_blocks_for_batches(bytes: usize) -> u64 {
     (HEADER_BYTES + bytes).div_ceil(CONTENT_BYTES_PER_BLOCK) as u64
 }
 
+/// Returns the fewest blocks of the entry that follows one of `blocks`.
+///
+/// An entry without batches and with several blocks promises two. One destroyed block then cannot
+/// hide whether an idle log had another entry.
+#[must_use]
+pub const fn journal_blocks_promised(blocks: u64, has_batches: bool) -> u64 {
+    if blocks > 1 && !has_batches { 2 } else { 1 }
+}
+
 /// Returns an upper bound on the bytes of batches that `blocks` of a journal can carry.
 #[must_use]
 pub const fn journal_content_bytes(blocks: u64) -> usize {
@@ -240,7 +249,7 @@ pub fn with_batches_placed(segment: &[u8]) -> Vec<u8> {
     let Some(journal) = JournalImage::at_end_of(segment) else {
         return placed;
     };
-    let run_id = journal.newest_entry().map(|entry| entry.run_id);
+    let run_id = journal.newest_entry().map(|whole| whole.entry.run_id);
     for whole in journal.whole_entries() {
         if let Some(batches) = whole
             .batches()
@@ -261,12 +270,9 @@ impl Stamp {
     }
 
     /// Returns the fewest blocks that the next entry takes.
-    ///
-    /// An entry without records and with several blocks promises two. One destroyed block then
-    /// cannot hide whether an idle log had another entry.
     #[must_use]
     pub fn next_entry_blocks_min(&self) -> u64 {
-        1 + u64::from(self.start_offset == self.end_offset && self.blocks > 1)
+        journal_blocks_promised(self.blocks, self.start_offset != self.end_offset)
     }
 
     /// Stamps each sector of `blocks`, whose content must be complete.
@@ -479,9 +485,9 @@ impl<'a> JournalImage<'a> {
 
     /// Returns the whole entry with the highest sequence number.
     #[must_use]
-    pub fn newest_entry(&self) -> Option<JournalEntry> {
-        let entries = self.whole_entries().map(|whole| whole.entry);
-        entries.max_by_key(|entry| entry.mark.sequence)
+    pub fn newest_entry(&self) -> Option<WholeEntry<'a>> {
+        self.whole_entries()
+            .max_by_key(|whole| whole.entry.mark.sequence)
     }
 
     /// Returns the whole entries of all logs and runs, in the order of the file.

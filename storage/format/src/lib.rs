@@ -80,8 +80,8 @@ pub use header_names::{is_condition_header, is_misspelt_header};
 pub use headers::Headers;
 pub use journal::{
     EntryBody, JOURNAL_BLOCKS_MAX, JOURNAL_BLOCKS_MIN, JournalEntry, JournalImage, Stamp,
-    WholeEntry, journal_blocks_for_batches, journal_blocks_in_stamps, journal_content_bytes,
-    stamp_empty_blocks, with_batches_placed,
+    WholeEntry, journal_blocks_for_batches, journal_blocks_in_stamps, journal_blocks_promised,
+    journal_content_bytes, stamp_empty_blocks, with_batches_placed,
 };
 pub use kraft::for_kraft;
 pub use log_identity::LogFormat;

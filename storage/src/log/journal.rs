@@ -109,9 +109,7 @@ impl JournalCopy {
 
     /// Returns the identity of the log that wrote the newest whole entry.
     pub(crate) fn log_identity(&self) -> Option<LogIdentity> {
-        let newest = JournalImage::new(&self.blocks)
-            .whole_entries()
-            .max_by_key(|whole| whole.entry.mark.sequence);
+        let newest = JournalImage::new(&self.blocks).newest_entry();
         newest.map(|whole| whole.identity)
     }
 

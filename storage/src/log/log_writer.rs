@@ -459,10 +459,11 @@ impl<D: Disk> LogWriter<D> {
         self.maintenance.is_end_checkpoint_requested = self.has_unnoted_end();
     }
 
-    /// Returns whether the journal has batches that no durable entry calls placed.
+    /// Returns whether the journal has batches that no durable entry calls placed, or lacks the
+    /// entry with which a new segment becomes idle.
     #[must_use]
     pub fn has_unsettled_batches(&self) -> bool {
-        self.state == WriterState::Open && !self.active_segment.journal.is_all_recorded()
+        self.state == WriterState::Open && !self.active_segment.journal.is_settled()
     }
 
     /// Schedules the writes that put all submitted batches in their place, and record that in the

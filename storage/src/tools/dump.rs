@@ -4,7 +4,9 @@
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::log::journal::{has_lost_records, read_unplaced_batches};
+use crate::log::marks::log_identity_in_recovery_marks;
 use crate::log::scan::{BatchScanner, ScanError};
+use crate::log::state_file::LOG_IDENTITY_FILE_NAME;
 use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_segment_name};
 use bytes::Bytes;
@@ -252,7 +254,8 @@ impl Dump {
             path: path.clone(),
             source,
         };
-        let fault = match current.scanner.next() {
+        let may_be_active = self.remaining_files.len() < UNSEALED_SEGMENTS_MAX;
+        let failure = match current.scanner.next() {
             Ok(None) => return Ok(None),
             Ok(Some(batch)) => {
                 current.next_offset = batch.header.end_offset();
@@ -264,15 +267,25 @@ impl Dump {
                 let listed = describe_batch(&name, position, &batch.header, batch.bytes, records);
                 return Ok(Some(listed));
             }
-            Err(ScanError::Io(source)) => return Err(io_error(source)),
-            Err(ScanError::Fault(fault)) => fault,
+            Err(failure) => failure,
         };
-        let may_be_active = self.remaining_files.len() < UNSEALED_SEGMENTS_MAX;
         let is_zeroed = is_batch_header_zeroed(&current.scanner).map_err(io_error)?;
         // A running node may have placed more batches since the scanner read these bytes.
         let needs_reread = current
             .reread_at
             .is_none_or(|at| at < position && !is_zeroed);
+        let is_end = may_be_active && is_zeroed && !needs_reread;
+        let is_damaged = is_end && has_damaged_journal(current);
+        // A roll cuts the file at any moment, which invalidates all that was found before.
+        let file_bytes = current.scanner.file().len().map_err(io_error)?;
+        if may_be_active && file_bytes < current.scanner.end_position() {
+            (current.scanner).overlay(Default::default(), file_bytes.max(position));
+            return self.next_batch();
+        }
+        let fault = match failure {
+            ScanError::Io(source) => return Err(io_error(source)),
+            ScanError::Fault(fault) => fault,
+        };
         if may_be_active && needs_reread {
             // The newest batches may be only in the journal.
             let journal = read_unplaced_batches(current.scanner.file(), None, position);
@@ -281,19 +294,28 @@ impl Dump {
             current.reread_at = Some(position);
             return self.next_batch();
         }
-        if may_be_active && is_zeroed {
-            if has_lost_records(current.scanner.file(), current.next_offset) {
-                let path = path.clone();
-                return Err(DumpError::DamagedJournal { path, position });
-            }
-            return Ok(None);
+        let path = path.clone();
+        if is_damaged {
+            Err(DumpError::DamagedJournal { path, position })
+        } else if is_end {
+            Ok(None)
+        } else {
+            Err(DumpError::Fault {
+                path,
+                position,
+                fault,
+            })
         }
-        Err(DumpError::Fault {
-            path: path.clone(),
-            position,
-            fault,
-        })
     }
+}
+
+/// Returns whether the journal of a file that continues with zeros may have lost later records.
+fn has_damaged_journal(current: &OpenDumpFile) -> bool {
+    let file = current.scanner.file();
+    // Kafka's preallocated segments end with zeros too, and have no journal.
+    let is_own_log = current.path.with_file_name(LOG_IDENTITY_FILE_NAME).exists();
+    let is_missing = is_own_log && matches!(log_identity_in_recovery_marks(file), Ok(None));
+    is_missing || has_lost_records(file, current.next_offset)
 }
 
 /// Returns whether the batch header at the scanner's position is all zeros, which marks unused

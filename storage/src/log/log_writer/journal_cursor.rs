@@ -12,8 +12,12 @@
 //!
 //! Recording needs an entry, and so free blocks. Every other entry therefore leaves room for one
 //! without batches. That one is written when everything is placed, and frees the whole ring.
+//!
+//! The entry that begins a run is the only one in the ring, so one destroyed block could take it.
+//! If no group follows it soon, a second entry without batches does.
 
 use crate::segment::SegmentLayout;
+use quorate_format::journal_blocks_promised;
 
 /// A boundary between two write groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +39,11 @@ pub(super) struct JournalCursor {
     recorded: Boundary,
     /// The file position up to which batches should be placed and recorded without further delay.
     due_position: u64,
-    /// See [`quorate_format::Stamp::next_entry_blocks_min`].
+    /// See [`journal_blocks_promised`].
     next_entry_blocks_min: u64,
+    /// Whether the ring has only the entry that began the run, and room for a second.
+    needs_second_entry: bool,
+    is_second_entry_due: bool,
 }
 
 impl JournalCursor {
@@ -54,7 +61,9 @@ impl JournalCursor {
             placed: end,
             recorded: Boundary { position, sequence },
             due_position: position,
-            next_entry_blocks_min: (end.sequence - sequence).min(2),
+            next_entry_blocks_min: journal_blocks_promised(end.sequence - sequence, false),
+            needs_second_entry: layout.record_entry_blocks() > 1,
+            is_second_entry_due: false,
         }
     }
 
@@ -77,7 +86,8 @@ impl JournalCursor {
     pub(super) fn on_submitted(&mut self, blocks: u64, bytes: u64) {
         self.submitted.sequence += blocks;
         self.submitted.position += bytes;
-        self.next_entry_blocks_min = if bytes == 0 { blocks.min(2) } else { 1 };
+        self.next_entry_blocks_min = journal_blocks_promised(blocks, bytes > 0);
+        (self.needs_second_entry, self.is_second_entry_due) = (false, false);
     }
 
     /// Returns whether the ring has room for the next entry, which takes `blocks`.
@@ -109,6 +119,7 @@ impl JournalCursor {
     /// Asks for all submitted batches to be placed and recorded.
     pub(super) fn settle(&mut self) {
         self.due_position = self.submitted.position;
+        self.is_second_entry_due = self.needs_second_entry;
     }
 
     pub(super) fn has_unwritten_batches(&self) -> bool {
@@ -119,8 +130,9 @@ impl JournalCursor {
         self.placed.position == self.submitted.position
     }
 
-    pub(super) fn is_all_recorded(&self) -> bool {
-        self.recorded.position == self.submitted.position
+    /// Returns whether [`Self::settle`] would have nothing to ask for.
+    pub(super) fn is_settled(&self) -> bool {
+        self.recorded.position == self.submitted.position && !self.needs_second_entry
     }
 
     /// Returns whether [`Self::settle`] has asked for batches that are not written in place yet.
@@ -135,10 +147,11 @@ impl JournalCursor {
         self.has_unwritten_batches() && used >= self.layout.journal_blocks() / 2
     }
 
-    /// Returns whether the due batches are placed, but no durable entry says so.
+    /// Returns whether an entry should be written even if it has no batches.
     pub(super) fn is_record_due(&self) -> bool {
-        self.recorded.position < self.due_position
-            && self.recordable().position >= self.due_position
+        let is_placement_unrecorded = self.recorded.position < self.due_position
+            && self.recordable().position >= self.due_position;
+        is_placement_unrecorded || self.is_second_entry_due
     }
 }
 

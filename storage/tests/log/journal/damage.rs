@@ -44,14 +44,37 @@ fn only_a_destroyed_block_at_the_head_of_the_journal_prevents_the_start() {
 
 #[test]
 fn no_single_destroyed_block_prevents_the_start_of_an_idle_log() {
+    for count in 0..=WRAPPED {
+        assert_idle_log_survives_any_destroyed_block(log_with(count), RING_BLOCKS);
+    }
+}
+
+#[test]
+fn no_single_destroyed_block_prevents_the_start_of_a_log_that_continued_on_a_full_disk() {
     for count in 1..=WRAPPED {
-        let mut driver = log_with(count);
-        driver.settle();
-        let records = driver.read_all();
-        for at in (0..RING_BLOCKS).map(entry_position) {
-            let disk = edit_segment(&driver.disk, |bytes| bytes[at..at + 4096].fill(0));
-            assert_eq!(start(&disk, &records), Start::Whole, "{count}, byte {at}");
-        }
+        let disk = log_with(count).disk.durable_only();
+        fill_disk(&disk);
+        let continued = open(&disk, journal_config()).unwrap();
+        assert_idle_log_survives_any_destroyed_block(continued, RING_BLOCKS);
+    }
+}
+
+#[test]
+fn no_single_destroyed_block_prevents_the_start_of_an_idle_log_with_small_segments() {
+    for count in 0..12 {
+        let mut driver = open(&SimDisk::new(), config(SEGMENT as u64)).unwrap();
+        driver.fill(1, count, SMALL);
+        assert_idle_log_survives_any_destroyed_block(driver, 8);
+    }
+}
+
+fn assert_idle_log_survives_any_destroyed_block(mut driver: Driver<SimDisk>, ring_blocks: usize) {
+    driver.settle();
+    let records = driver.read_all();
+    for at in (0..ring_blocks).map(entry_position) {
+        let disk = edit_segment(&driver.disk, |bytes| bytes[at..at + 4096].fill(0));
+        let count = records.len();
+        assert_eq!(start(&disk, &records), Start::Whole, "{count}, byte {at}");
     }
 }
 

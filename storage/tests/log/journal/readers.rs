@@ -138,6 +138,37 @@ fn damaged_entry_fails_a_dump_and_only_a_recovery_drops_its_records() {
 }
 
 #[test]
+fn dump_fails_if_the_whole_journal_is_zeroed_or_cut_off() {
+    let (_home, dir, driver) = real_log();
+    drop(driver);
+    let path = dir.join(FIRST_SEGMENT);
+    let mut segment = fs::read(&path).unwrap();
+    segment[SEGMENT..].fill(0);
+    for length in [segment.len(), SEGMENT] {
+        fs::write(&path, &segment[..length]).unwrap();
+        let last = dump(&dir, Listed::Headers).unwrap().last().unwrap();
+        let error = last.unwrap_err().to_string();
+        assert!(error.contains("the journal is damaged"), "{error}");
+    }
+}
+
+#[test]
+fn dump_lists_a_segment_to_its_end_if_it_is_sealed_meanwhile() {
+    for listed_before in 1..=7 {
+        let (_home, dir, mut driver) = real_log();
+        let mut batches = dump(&dir, Listed::Headers).unwrap();
+        let mut listed: Vec<_> = batches.by_ref().take(listed_before).collect();
+        while driver.writer.stats().rolls == 0 {
+            driver.fill(1, 1, SMALL);
+        }
+        listed.extend(batches);
+        let offsets = listed.into_iter().map(|batch| batch.unwrap().base_offset);
+        let offsets: Vec<_> = offsets.collect();
+        assert_eq!(offsets, Vec::from_iter(0..(SEGMENT / SMALL) as i64));
+    }
+}
+
+#[test]
 fn live_copy_whose_journal_is_newer_than_its_data_keeps_what_was_placed_before_it() {
     let (_home, dir, mut driver) = real_log();
     let mut copy = fs::read(dir.join(FIRST_SEGMENT)).unwrap();
