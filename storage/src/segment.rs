@@ -125,8 +125,9 @@ const JOURNAL_CAPACITY_DIVISOR: u64 = 32;
 const DEFAULT_JOURNAL_BLOCKS_MIN: u64 = 8;
 /// The largest default journal in blocks, which is 1 MiB.
 const DEFAULT_JOURNAL_BLOCKS_MAX: u64 = 256;
-/// The journal blocks of the largest group that is written twice. They hold 32 KiB of batches.
-const SMALL_GROUP_BLOCKS_MAX: u64 = 9;
+/// The journal blocks of the largest group that is written twice. Larger groups gained nothing,
+/// and their second write raised the tail of the latency.
+const SMALL_GROUP_BLOCKS_MAX: u64 = 2;
 /// The length of the longest journal entry, with its padding.
 pub(crate) const ENTRY_BLOCKS_MAX: u64 = 2 * SMALL_GROUP_BLOCKS_MAX - 1;
 
@@ -266,8 +267,8 @@ mod tests {
     #[test]
     fn entry_near_the_end_of_the_ring_is_padded_to_it() {
         let layout = SegmentLayout::with_data_capacity(64 << 20);
-        assert_eq!(layout.entry_blocks(246, 1), 1);
-        assert_eq!(layout.entry_blocks(247, 1), 9);
-        assert_eq!(layout.entry_blocks(256 + 239, 9), ENTRY_BLOCKS_MAX);
+        assert_eq!(layout.entry_blocks(253, 1), 1);
+        assert_eq!(layout.entry_blocks(254, 1), 2);
+        assert_eq!(layout.entry_blocks(256 + 253, 2), ENTRY_BLOCKS_MAX);
     }
 }
