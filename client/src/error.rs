@@ -238,6 +238,13 @@ impl ClientError {
         }
     }
 
+    /// Returns whether a single record can have caused this error for its whole batch. That
+    /// includes a key outside the user's prefixes.
+    pub(crate) fn may_concern_one_record(&self) -> bool {
+        !self.is_rejected_before_append()
+            || self.error_code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+    }
+
     /// Returns the address of the server involved. For `GaveUp`, uses the last attempt.
     #[must_use]
     pub fn address(&self) -> Option<&Address> {
@@ -282,7 +289,8 @@ fn describe_protocol_error(address: &Address, error: &OutboundError) -> String {
     match error {
         OutboundError::Negotiation { .. } => format!("{address}: {error}"),
         OutboundError::Frame(frame) if frame.is_tls() => format!(
-            "{address}: {error}. A command takes its security settings from --command-config"
+            "{address}: {error}. A command takes its security settings from --secret or \
+             --command-config"
         ),
         _ => format!(
             "{address} sent a response that is not valid in Kafka's protocol: {error}. Check that \

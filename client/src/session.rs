@@ -247,6 +247,7 @@ impl Session {
             acks: -1,
             timeout_ms: i32::try_from(self.response_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: [topic].into(),
+            key_rights: None,
         }
         .into()
     }

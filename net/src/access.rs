@@ -1,8 +1,7 @@
-//! Administrative requests that read and change each node's files of users and ACL rules.
-//!
-//! A node responds to a change once it has written its file.
+//! Administrative requests that read the users and ACL rules of one node.
 
 use crate::blocking_client::BlockingClient;
+use quorate_security::change::RESOURCE_TYPE_KEYS;
 use quorate_security::{ClientSecurity, Hash, SecurityError, format_acl_line};
 use quorate_types::{ErrorCode, NodeId};
 use quorate_wire::create_acls::AclCreation;
@@ -12,7 +11,7 @@ use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResp
 use quorate_wire::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribedUser,
 };
-use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::io;
 use std::time::Duration;
 
@@ -21,22 +20,6 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The wildcard value in Kafka's ACL filters.
 const ACL_FILTER_ANY: i8 = 1;
-
-/// The users or ACL rules that a node reported.
-pub struct Listed {
-    /// One human-readable line per entry.
-    pub lines: Vec<String>,
-    /// The rules or user names that `contains` searches.
-    searchable_names: Vec<String>,
-}
-
-impl Listed {
-    /// Returns whether the list contains this rule or user name.
-    #[must_use]
-    pub fn contains(&self, key: &String) -> bool {
-        self.searchable_names.contains(key)
-    }
-}
 
 /// Formats a user name and its SCRAM mechanisms as one line.
 #[must_use]
@@ -51,17 +34,19 @@ pub fn list_users() -> ApiRequest {
     DescribeUserScramCredentialsRequest::default().into()
 }
 
-/// Builds a request that lists all ACL rules.
+/// Builds the requests that list all ACL rules. Those for keys need a request of their own, because
+/// nodes hide them from Kafka's tools.
 #[must_use]
-pub fn list_rules() -> ApiRequest {
-    DescribeAclsRequest {
-        resource_type_filter: ACL_FILTER_ANY,
-        pattern_type_filter: ACL_FILTER_ANY,
-        operation: ACL_FILTER_ANY,
-        permission_type: ACL_FILTER_ANY,
-        ..Default::default()
-    }
-    .into()
+pub fn list_rules() -> [ApiRequest; 2] {
+    [ACL_FILTER_ANY, RESOURCE_TYPE_KEYS].map(|resource_type_filter| {
+        ApiRequest::from(DescribeAclsRequest {
+            resource_type_filter,
+            pattern_type_filter: ACL_FILTER_ANY,
+            operation: ACL_FILTER_ANY,
+            permission_type: ACL_FILTER_ANY,
+            ..Default::default()
+        })
+    })
 }
 
 /// Builds a deletion filter that matches only `rule`.
@@ -78,11 +63,11 @@ pub fn exactly(rule: &AclCreation) -> DeleteAclsFilter {
     }
 }
 
-/// Extracts the users or ACL rules from a response.
+/// Returns one line for each user or ACL rule in a response.
 ///
 /// # Errors
 /// Fails if the response reports an error or has unexpected content.
-pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
+pub fn listed(response: ApiResponse) -> Result<Vec<String>, SecurityError> {
     let check = |error: ErrorCode, message: Option<String>| {
         if error.is_none() {
             Ok(())
@@ -103,10 +88,7 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                     .filter(|hash| codes.contains(&hash.code()));
                 listed_user(&user.user, hashes)
             };
-            Ok(Listed {
-                lines: response.results.iter().map(line).collect(),
-                searchable_names: response.results.into_iter().map(|user| user.user).collect(),
-            })
+            Ok(response.results.iter().map(line).collect())
         }
         ApiResponse::DescribeAcls(response) => {
             check(response.error_code, response.error_message)?;
@@ -129,36 +111,12 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                     })?);
                 }
             }
-            let searchable_names = lines.clone();
-            Ok(Listed {
-                lines,
-                searchable_names,
-            })
+            Ok(lines)
         }
         _ => Err(SecurityError::new(
             "the response does not match the request",
         )),
     }
-}
-
-/// Returns the first error in the response to a change, if any.
-fn first_error(response: &ApiResponse) -> Option<SecurityError> {
-    let first = match response {
-        ApiResponse::AlterUserScramCredentials(response) => {
-            let mut results = response.results.iter();
-            results.find_map(|one| error_message(one.error_code, &one.error_message))
-        }
-        ApiResponse::CreateAcls(response) => {
-            let mut results = response.results.iter();
-            results.find_map(|one| error_message(one.error_code, &one.error_message))
-        }
-        ApiResponse::DeleteAcls(response) => {
-            let mut results = response.filter_results.iter();
-            results.find_map(|one| error_message(one.error_code, &one.error_message))
-        }
-        _ => Some("the response does not match the request".to_owned()),
-    };
-    first.map(SecurityError::new)
 }
 
 fn error_message(error: ErrorCode, message: &Option<String>) -> Option<String> {
@@ -264,26 +222,6 @@ pub fn fetch_user_and_acl_files(
     // The node sends the text that it has decoded, which is UTF-8.
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     Ok([files.users, files.rules].map(|file| file.as_deref().map(text)))
-}
-
-/// Sends a change to one node, and waits until the node has written it.
-///
-/// # Errors
-/// Fails if the node rejects the change or does not respond.
-pub fn change_node(
-    address: &(String, u16),
-    security: &ClientSecurity,
-    request: &ApiRequest,
-) -> Result<(), SecurityError> {
-    let mut client = connect_to_node(address, security)?;
-    // A Quorate node without FetchState would report a success before it has tried to write.
-    if client.has_feature(QUORATE_PEER_FEATURE) && !client.serves(ApiKey::FetchState) {
-        return Err(SecurityError::new(
-            "the node runs a release before 0.8.0. Upgrade the nodes before their clients",
-        ));
-    }
-    let response = client.ask(request).map_err(no_response_error)?;
-    first_error(&response).map_or(Ok(()), Err)
 }
 
 #[cfg(test)]

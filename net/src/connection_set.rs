@@ -16,6 +16,7 @@
 //! On a controller listener, neither the connection limit nor the memory budget for responses keeps
 //! a voter out (`callers.rs`).
 
+mod admitted_nodes;
 mod budget;
 mod callers;
 mod delivery;
@@ -37,6 +38,7 @@ mod starved;
 mod waits;
 mod warnings;
 
+pub use admitted_nodes::{AdmittedNodes, node_call_client_id};
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 pub use http_pages::HttpPages;
 use open::{ConnectionEntry, ConnectionLimitStatus, OpenConnection};
@@ -156,6 +158,8 @@ pub struct ConnectionSet {
     warning_throttles: WarningThrottles,
     deferred_responses: waits::DeferredResponses,
     http_pages: HttpPages,
+    /// The nodes to which an application has limited a controller listener.
+    pub admitted_nodes: AdmittedNodes,
     known_voters: KnownVoters,
     reserve: reserve::Reserve,
 }
@@ -180,6 +184,7 @@ impl ConnectionSet {
             listeners,
             gates,
             http_pages: HttpPages::default(),
+            admitted_nodes: AdmittedNodes::default(),
             known_voters: KnownVoters::default(),
             reserve: reserve::Reserve::default(),
             connections: Vec::new(),

@@ -1,4 +1,4 @@
-//! The report that compares a TLS listener with a plaintext one.
+//! The report that compares a secured quorum with an open one.
 
 use super::Report;
 use super::origin::Provenance;
@@ -7,13 +7,13 @@ use crate::measure::Outcome;
 use crate::measure::table::{self, decimal};
 
 const INTRODUCTION: &str = "\
-# Encryption
+# Security
 
-This page compares an encrypted client listener (TLS 1.3) to a plain one of the same quorum.
-It does not measure TLS between the voters, logins or ACLs.\n\n";
+This page compares a quorum with a secret to an open one. All its connections use TLS 1.3. Its client
+logs in as a user who may write under 1,000 key prefixes, so the leader checks the key of each record.\n\n";
 
 const METHOD: &str = "\
-Both listeners get the same work in turns. A ratio is the median of the ratios of all rounds. The
+Both quorums get the same work in turns. A ratio is the median of the ratios of all rounds. The
 voters and the client share the CPUs, so the rates include the work of both ends.\n\n";
 
 /// Measures everything and returns the page.
@@ -26,10 +26,10 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     text += &table::from_rows(&rows, |row| {
         [
             ("figure", row.what.clone()),
-            ("plain", decimal(row.plain, 0)),
-            ("encrypted", decimal(row.encrypted, 0)),
+            ("open", decimal(row.plain, 0)),
+            ("secured", decimal(row.encrypted, 0)),
             ("ratio", decimal(row.ratio, 2)),
-            ("control: plain to plain", decimal(row.control, 2)),
+            ("control: open to open", decimal(row.control, 2)),
         ]
     });
     Ok(text + &report.save_and_link_figures(&rows)?)

@@ -14,9 +14,6 @@ use crate::clients::{TOPIC, load};
 use crate::measure::meter::bytes_written;
 use crate::measure::tasks::retry;
 use crate::measure::{Outcome, Plan};
-use quorate::dev::certs::Authority;
-use quorate_format::wall_clock::unix_secs;
-use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, http, poll_until};
 use rustix::process::{Pid, Signal};
 use std::io;
@@ -74,8 +71,8 @@ pub(crate) struct Setup {
     pub(crate) observers: u16,
     /// Whether to format a spare node, [`SPARE_NODE_ID`], without starting it.
     pub(crate) has_spare_node: bool,
-    /// Whether each voter gets an additional TLS listener.
-    pub(crate) is_encrypted: bool,
+    /// The secret of the quorum. It needs `uses_quorate_start`, and clients with a login.
+    pub(crate) secret_file: Option<PathBuf>,
 }
 
 impl Setup {
@@ -139,7 +136,7 @@ impl Setup {
 pub(crate) struct Quorum {
     /// The node processes. They are declared first so that they end before their data is deleted.
     voters: Voters,
-    directory: ScratchDir,
+    _directory: ScratchDir,
     setup: Setup,
     /// The address at which clients reach each node, in ID order.
     client_addresses: Vec<String>,
@@ -155,15 +152,12 @@ impl Quorum {
             directory.keep();
             eprintln!("data and logs are in {}", directory.path().display());
         }
-        let mut voters = setup.prepare_nodes(directory.path())?;
-        if setup.is_encrypted {
-            add_tls_listeners(&mut voters, directory.path())?;
-        }
+        let voters = setup.prepare_nodes(directory.path())?;
         let address = |id| Ok(delayed_address(voters.port(id), setup.client_delay)?.to_string());
         let mut quorum = Quorum {
             client_addresses: voters.ids().map(address).collect::<Outcome<_>>()?,
             voters,
-            directory,
+            _directory: directory,
             setup,
             leader_transfer: None,
         };
@@ -175,6 +169,7 @@ impl Quorum {
         }
         // Such voters choose their flush method during their first commits.
         if quorum.setup.uses_quorate_start
+            && quorum.setup.secret_file.is_none()
             && let Err(error) =
                 load::run_on_servers(&quorum.servers(), TOPIC, &Plan::one_client(0.5))
         {
@@ -194,9 +189,12 @@ impl Quorum {
         let voters = &self.voters;
         let peers = Vec::from_iter(voters.ids().map(|id| voters.peer_address(id)));
         let arguments = start_arguments(id, &voters.address(id), &peers, &self.setup.settings);
-        let mut command = Command::new(voters.node_command(id).get_program());
+        let mut command = Command::new(self.program());
         command.env_clear().args(arguments).stdout(Stdio::null());
         command.arg("--dir").arg(voters.data_dir(id));
+        if let Some(file) = &self.setup.secret_file {
+            command.arg("--secret").arg(file);
+        }
         if !self.setup.client_delay.is_zero() {
             let relay = &self.client_addresses[id as usize - 1];
             command.arg(format!("--set=advertised.listeners=CLIENT://{relay}"));
@@ -225,12 +223,9 @@ impl Quorum {
         leader::find(&self.servers(), TOPIC)
     }
 
-    /// Returns the voters' TLS addresses in ID order, and the client settings needed to connect.
-    pub(crate) fn tls_endpoints(&self) -> Outcome<(Vec<String>, ClientSecurity)> {
-        let voters = &self.voters;
-        let address = |id| voters.listener(id, TLS_LISTENER);
-        let security = ClientSecurity::from_file(&self.directory.path().join(CLIENT_CONFIG_FILE))?;
-        Ok((voters.ids().map(address).collect(), security))
+    /// Returns the binary that the voters run.
+    pub(crate) fn program(&self) -> PathBuf {
+        self.voters.node_command(1).get_program().into()
     }
 
     /// Returns a voter's metrics in the Prometheus text format.
@@ -440,37 +435,6 @@ impl Quorum {
 }
 
 /// The name of the TLS listener.
-const TLS_LISTENER: &str = "ENCRYPTED";
-const CLIENT_CONFIG_FILE: &str = "client.properties";
-
-/// Adds a TLS listener to each voter, and writes the matching client settings.
-fn add_tls_listeners(voters: &mut Voters, directory: &Path) -> Outcome<()> {
-    let authority = Authority::open(directory, unix_secs())?;
-    let certificate = authority.issue("node", &["127.0.0.1".to_owned()], 30)?;
-    let trusted = authority.path();
-    let settings = format!(
-        "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n",
-        trusted.display()
-    );
-    fs::write(directory.join(CLIENT_CONFIG_FILE), settings)?;
-    for (number, id) in (0..).zip(voters.ids().collect::<Vec<_>>()) {
-        let listener = |name: &str| format!("{name}://{}", voters.listener(id, name));
-        let client = listener("CLIENT");
-        let controller = listener("CONTROLLER");
-        let port = voters.free_port(number);
-        voters.set(
-            id,
-            &format!(
-                "listeners={client},{controller},{TLS_LISTENER}://127.0.0.1:{port}\n\
-                 listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT,\
-                 {TLS_LISTENER}:SSL\nssl.keystore.location={}",
-                certificate.display()
-            ),
-        )?;
-    }
-    Ok(())
-}
-
 /// Returns the flush method of formatted voters. It is fixed, so that all rounds of a measurement
 /// use the same one.
 pub(crate) fn flush_method() -> String {

@@ -386,8 +386,7 @@ impl WriteLane {
         } else if error.is_unknown_producer() && !batch.is_outcome_unknown {
             // The response has brought a newer floor for the next batch.
             self.mark_sequence_broken(Arc::clone(&error));
-        } else if batch.is_merged && !batch.is_outcome_unknown && !error.is_rejected_before_append()
-        {
+        } else if batch.is_merged && !batch.is_outcome_unknown && error.may_concern_one_record() {
             if error.error_code() == Some(ErrorCode::MESSAGE_TOO_LARGE) {
                 self.merged_bytes_max = KEYED_BATCH_BYTES_MAX;
             }

@@ -20,6 +20,12 @@ pub enum ValueFault {
     /// The authorizer is empty, although other settings configure ACLs.
     #[error("it would turn off the ACLs that other keys configure. If you mean that, remove it")]
     EmptyAuthorizer,
+    /// A node has a secret, and also settings for certificates of its own.
+    #[error("the secret provides all certificates, but {other} is set too. Remove one of them")]
+    OwnCertificates {
+        /// The key that configures certificates.
+        other: String,
+    },
     /// A data directory does not exist, and its name has quotes, a comment or a variable.
     #[error("no directory has this name. If you mean it, create the directory first")]
     UnlikelyDirectory,

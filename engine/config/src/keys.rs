@@ -235,6 +235,19 @@ keys! {
         "The user name and password with which this node authenticates to other nodes.";
     MAX_REAUTH = "connections.max.reauth.ms", millisecond_range(0), Value("0"),
         "The time after which a SASL client must authenticate again. 0 disables reauthentication.";
+    SECRET_FILE = "quorate.secret.file", Kind::Text("the path of a file"), Derived("none"),
+        "The file from `quorate secret new`, which is the same on all nodes (`--secret`). It turns \
+         on TLS, the authentication of nodes, logins and ACLs. A client listener keeps its own \
+         protocol only if its name or `listener.security.protocol.map` gives it one.";
+    INSECURE = "quorate.insecure", Kind::Bool, Value("false"),
+        "Whether the node starts although other machines can use a listener without a login or a \
+         certificate, or log in without ACLs (`--insecure`). Every kind of node also takes this \
+         from the variable `QUORATE_INSECURE`.";
+    HOST_NAMES = "quorate.host.names", Kind::Text("hosts without ports, separated by commas"),
+        Derived("none"),
+        "Further names and addresses under which this node is reached, such as that of a load \
+         balancer. A certificate from the secret includes them, and a browser may use them for the \
+         admin listener.";
     PLAINTEXT_PEERS = "quorate.plaintext.peers", Kind::Bool, Value("false"),
         "Whether controller listeners with TLS also accept plaintext connections, and the node \
          connects to peers that have no TLS yet. Set this key only during the rolling restart that \

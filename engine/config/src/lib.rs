@@ -36,6 +36,9 @@ pub use endpoints::{
 };
 pub use error::{ConfigError, literal_syntax_hint};
 pub use listeners::Listener;
+pub use security::exposure::{
+    Exposure, INSECURE_VARIABLE, is_insecure_by_variable, is_loopback_host,
+};
 
 use quorate_properties::{decode_properties, entries};
 use quorate_raft::{Endpoint, HandOver, NodeId, VoterSet};
@@ -292,6 +295,17 @@ impl ServerConfig {
     #[must_use]
     pub fn raft_listener(&self) -> &Listener {
         &self.controller_listeners[0]
+    }
+
+    /// Returns the names under which this node is known to be reached.
+    #[must_use]
+    pub fn own_host_names(&self) -> Vec<String> {
+        let listeners = self.security.listeners.iter().map(|it| &it.advertised);
+        let hosts = listeners.chain(&self.admin_listener);
+        let mut names = Vec::from_iter(hosts.map(|endpoint| endpoint.host.to_string()));
+        names.extend(self.security.host_names.iter().cloned());
+        names.push(host_name());
+        names
     }
 
     /// Returns the directory that holds the log's files: `<log_dir>/<topic>-0`.

@@ -4,14 +4,13 @@
 //! They are defined jointly by `listeners`, `advertised.listeners`, `controller.listener.names` and
 //! `listener.security.protocol.map`.
 
+use super::ConfigError;
 use super::endpoints::{self, ValueFault};
 use super::keys::{self, Key};
 use super::values::{ConfigValues, parse_value};
-use super::{ConfigError, ServerConfig};
 use quorate_raft::{Endpoint, NodeId, VoterSet};
 use quorate_security::{ListenerSettings, Protocol};
 use quorate_wire::ListenerKind;
-use std::net::IpAddr;
 
 /// A named network listener of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,31 +21,6 @@ pub struct Listener {
     pub bind: Endpoint,
     /// The address advertised to clients and peers. Its host is never empty or a wildcard.
     pub advertised: Endpoint,
-}
-
-impl Listener {
-    /// Returns whether the listener is bound to a loopback address.
-    fn is_loopback(&self) -> bool {
-        let host = &self.bind.host;
-        let is_loopback = |address: IpAddr| address.is_loopback();
-        &**host == "localhost" || host.parse().is_ok_and(is_loopback)
-    }
-}
-
-impl ServerConfig {
-    /// Returns the names of the unencrypted listeners that are reachable from other machines.
-    #[must_use]
-    pub fn plain_listeners(&self) -> Vec<&str> {
-        let all = self.controller_listeners.iter();
-        let open = all
-            .chain(&self.client_listeners)
-            .filter(|one| !one.is_loopback());
-        let is_plain = |listener: &&Listener| {
-            let mut settings = self.security.listeners.iter();
-            settings.any(|one| one.name == listener.name && !one.protocol.is_encrypted())
-        };
-        open.filter(is_plain).map(|one| &*one.name).collect()
-    }
 }
 
 /// The host names to advertise for listeners that are bound to all interfaces.

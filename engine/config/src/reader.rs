@@ -124,8 +124,11 @@ impl Reader<'_> {
             &mut self.faults,
         );
         let log_dir = self.read(read_log_dir);
-        let security =
+        let mut security =
             security::read_security(self.values, node_id, protocols, &log_dir, &mut self.faults);
+        let bound = controllers.iter().chain(&clients).map(|it| &*it.bind.host);
+        let bound = bound.filter(|host| !endpoints::is_wildcard(host));
+        security.host_names.extend(bound.map(str::to_owned));
         NodeBasics {
             controller_connections_max,
             node_id,

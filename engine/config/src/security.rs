@@ -1,13 +1,15 @@
 //! Reads a node's security settings. A setting that cannot take effect produces an error or a
 //! warning.
 
+pub(super) mod exposure;
+mod secret;
 mod warnings;
 
 pub(super) use warnings::security_warnings;
 
 use super::error::ErrorCollector;
-use super::values::ConfigValues;
-use super::{ConfigError, Listener, ValueFault, keys, listeners};
+use super::values::{ConfigValues, parse_value};
+use super::{ConfigError, Listener, ValueFault, endpoints, keys, listeners};
 use quorate_properties::with_home;
 use quorate_raft::NodeId;
 use quorate_security::{ListenerSettings, NodeSettings};
@@ -69,25 +71,53 @@ pub(super) fn read_security(
     if faults.value_or_default(values.bool_value(&keys::SECURITY_DOWNGRADE)) {
         security.insert(keys::SECURITY_DOWNGRADE.name.to_owned(), "true".to_owned());
     }
-    NodeSettings {
+    let host_names = parse_value(values, &keys::HOST_NAMES, parse_host_names);
+    let is_insecure = faults.value_or_default(values.bool_value(&keys::INSECURE));
+    let has_own_choice = values.explicit_entry(&keys::INSECURE).is_some();
+    let mut settings = NodeSettings {
         node_id,
         topic: faults.value_or_default(read_topic_name(values)),
         listeners,
         values: security,
         users_file: path(&keys::USERS_FILE, "users.txt"),
-        rules_file: has_rules.then_some(rules_file),
+        rules_file: has_rules.then(|| rules_file.clone()),
         super_users: super_users.map(str::to_owned).collect(),
         allows_without_rule: faults.value_or_default(values.bool_value(&keys::ALLOW_EVERYONE)),
         takes_plain_peers: faults.value_or_default(values.bool_value(&keys::PLAINTEXT_PEERS)),
-    }
+        secret_file: None,
+        host_names: faults.value_or_default(host_names).unwrap_or_default(),
+        is_insecure: is_insecure || !has_own_choice && exposure::is_insecure_by_variable(),
+    };
+    faults.ok_or_record(secret::apply_secret(values, &mut settings, rules_file));
+    settings
 }
 
-/// Returns whether ACLs are on. An empty authorizer among other ACL settings is refused, because it
-/// usually comes from an unset variable of a template, and would give every client all permissions.
+/// Parses a list of host names and IP addresses.
+fn parse_host_names(text: &str) -> Result<Vec<String>, ValueFault> {
+    let parse = |name: &str| {
+        let name = name.trim_matches(['[', ']']);
+        let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte);
+        if name.parse::<std::net::IpAddr>().is_ok() || name.bytes().all(is_legal) {
+            Ok(name.to_owned())
+        } else {
+            Err(ValueFault::BadHost { text: name.into() })
+        }
+    };
+    endpoints::split_comma_list(text)?
+        .into_iter()
+        .map(parse)
+        .collect()
+}
+
+/// Returns whether the authorizer is set. An empty one among other ACL settings is refused, because
+/// it usually comes from an unset variable of a template, and would give every client all
+/// permissions. A secret turns ACLs on by itself.
 fn has_authorizer(values: &ConfigValues) -> Result<bool, ConfigError> {
     let is_set = |key: &keys::Key| values.explicit_entry(key).is_some();
     if is_set(&keys::AUTHORIZER) {
         values.parse_choice(&keys::AUTHORIZER, AUTHORIZER_CHOICES)
+    } else if is_set(&keys::SECRET_FILE) {
+        Ok(false)
     } else if values.is_empty(&keys::AUTHORIZER) && ACL_KEYS.into_iter().any(is_set) {
         Err(values.invalid_value_error(&keys::AUTHORIZER, Some(ValueFault::EmptyAuthorizer)))
     } else {
@@ -121,7 +151,7 @@ fn split_listener_key(key: &str) -> (&str, &str) {
 /// listeners may share their settings.
 fn check_listener_keys(values: &ConfigValues, all: &[ListenerSettings]) -> Result<(), ConfigError> {
     let map = values.string_value(&keys::LISTENER_SECURITY_PROTOCOL_MAP)?;
-    let mapped = crate::endpoints::listeners_in_protocol_map(map).unwrap_or_default();
+    let mapped = endpoints::listeners_in_protocol_map(map).unwrap_or_default();
     let is_complete = all.iter().all(|one| mapped.contains(&one.name));
     let mapped = mapped.iter().filter(|_| is_complete);
     let names: Vec<&String> = mapped.chain(all.iter().map(|one| &one.name)).collect();

@@ -46,6 +46,9 @@ These settings configure TLS, authentication and ACLs. [security.md](security.md
 work together. To set an `ssl.` or `sasl.` key for one listener only, prefix the key with
 `listener.name.NAME.`, where NAME is the name of the listener in lower case.",
     keys: &[
+        &keys::SECRET_FILE,
+        &keys::INSECURE,
+        &keys::HOST_NAMES,
         &keys::LISTENER_SECURITY_PROTOCOL_MAP,
         &keys::SSL_KEYSTORE_LOCATION,
         &keys::SSL_TRUSTSTORE_LOCATION,

@@ -46,6 +46,7 @@ use crate::server::background;
 use crate::server::listener::{Port, Server};
 use crate::server::member::{Member, MemberSetup};
 use crate::server::members::local_member_list;
+use crate::server::peer_port::PeerPort;
 use crate::server::registration::ExitReason;
 use crate::state::ids::member_id;
 use crate::state::machine::EtcdStateMachine;
@@ -163,13 +164,16 @@ async fn serve(
         ports: &ports,
         signalled: signalled.as_mut(),
     };
-    let setup = match preparation.run(action).await? {
+    let mut setup = match preparation.run(action).await? {
         ControlFlow::Continue(setup) => setup,
         ControlFlow::Break(end) => return Ok(end),
     };
 
     let engine_config = setup.config.clone();
     let member_setup = describe_member(&settings, &cluster, &setup, facts);
+    if member_setup.peer_port.starts_closed() {
+        setup.config = setup.config.admit_only_voters();
+    }
     let start_files = problems::StartupFiles::new(&settings, &setup.peer_tls);
     let machine = EtcdStateMachine::default();
     machine.lock().is_member_list_incomplete = !cluster.stored_flags.kept_members.is_empty();
@@ -231,9 +235,10 @@ fn describe_member(
     facts: StartFacts,
 ) -> MemberSetup {
     let has_recovered_alone = facts.is_copy && cluster.stored_flags.kept_members.is_empty();
+    let peer_url = (!setup.peer_tls.requires_client_cert).then(|| cluster.listen_peer_url.clone());
+    let engine_dir = layout::engine_dir(&settings.data_dir);
     MemberSetup {
-        unauthenticated_peer_url: (!setup.peer_tls.requires_client_cert)
-            .then(|| cluster.listen_peer_url.to_string()),
+        peer_port: PeerPort::new(peer_url, setup.is_insecure, &engine_dir),
         info: MemberInfo {
             id: member_id(cluster.node_id),
             name: cluster.member_name.clone(),

@@ -57,6 +57,7 @@ fn shared_tls_configs() -> &'static TlsConfigs {
             super_users: Vec::new(),
             allows_without_rule: false,
             takes_plain_peers: false,
+            ..Default::default()
         };
         let guard = Guard::load(settings, Problems::default(), None).expect("a certificate");
         TlsConfigs {

@@ -127,6 +127,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Log(LogCommand::Dump(args)) => log::dump(&args),
         Command::Log(LogCommand::Verify(args)) => log::verify(&args),
         Command::Group(command) => return group::run(&command),
+        Command::Secret(command) => security::run_secret_command(&command),
         Command::User(command) => security::run_user_command(&command),
         Command::Acl(command) => security::run_acl_command(&command),
         Command::Security(SecurityCommand::Copy(args)) => security::copy_user_and_acl_files(&args),

@@ -73,6 +73,9 @@ const LEADER_VIEW_TIMEOUT_MS: u64 = 500;
 /// How long `/api/status` responds without waiting after the leader has not sent its view in time.
 const LEADER_VIEW_BACKOFF_MS: u64 = 5_000;
 
+const FOREIGN_HOST_MESSAGE: &str = "a browser must use an IP address, localhost or a name of this \
+    node, so that no web page can read this port. Add other names to quorate.host.names\n";
+
 /// Static information about a running node.
 #[derive(Clone, Debug)]
 pub struct Facts {
@@ -90,6 +93,8 @@ pub struct Facts {
     pub log_dir: PathBuf,
     /// The number of dedicated client threads, or 0 if the raft loop serves clients.
     pub client_loops: usize,
+    /// The names under which a browser may open the admin listener.
+    pub host_names: Vec<String>,
 }
 
 /// Information about the file system that holds the log.
@@ -285,6 +290,9 @@ impl RequestHandler {
     }
 
     fn respond(&mut self, request: &Request) -> Response {
+        if request.may_come_from_foreign_page(&self.sources.facts.host_names) {
+            return Response::text(403, FOREIGN_HOST_MESSAGE);
+        }
         match &*request.path {
             "/" => Response::new(200, CONTENT_TYPE_HTML, STATUS_PAGE_HTML),
             "/livez" => {
@@ -468,6 +476,7 @@ impl RequestHandler {
             }),
             groups: groups::ConsumerGroupsSection::from_report(
                 self.sources.inquirer.consumer_group_report(),
+                self.sources.shared.guard.as_deref(),
             ),
         })
     }

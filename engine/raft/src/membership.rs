@@ -575,17 +575,6 @@ impl Raft {
         id != self.local_id() && now.ms_since(heard_at) >= self.liveness_timeout_ms()
     }
 
-    /// Returns the time in ms until a new leader can expect to know all running observers. They
-    /// must first time out on the previous leader and then find this one.
-    #[must_use]
-    pub fn ms_until_observers_known(&self, now: Instant) -> u64 {
-        let State::Leader(leader) = &self.state else {
-            return 0;
-        };
-        let search_ms = self.liveness_timeout_ms() + self.config.retry_backoff_max_ms;
-        search_ms.saturating_sub(now.ms_since(leader.leading_since))
-    }
-
     /// Returns how long a replica must be silent to be presumed dead.
     fn liveness_timeout_ms(&self) -> u64 {
         self.config.fetch_timeout_ms * 3 / 2

@@ -368,7 +368,9 @@ impl ClientService {
     /// flight.
     pub fn next_check(&mut self) -> Option<BatchCheck> {
         let waiting = &mut self.pending_requests;
-        (waiting.appends.next_validation_job()).or_else(|| waiting.readers.next_filter_job())
+        (waiting.appends.next_validation_job())
+            .or_else(|| waiting.key_reads.next_value_job())
+            .or_else(|| waiting.readers.next_filter_job())
     }
 
     /// Handles a worker's result, resuming its request and any requests queued behind it.
@@ -386,6 +388,10 @@ impl ClientService {
                 .on_validated(cx, checked.id, request, validation),
             BatchJobResult::Keys(header, keys) => {
                 cx.replica.on_keys_hashed(checked.id, &header, keys)
+            }
+            BatchJobResult::Value(value) => {
+                let room = &mut waiting.readers.response_budget;
+                (waiting.key_reads).on_value_job_done(cx, room, checked.id, value);
             }
             BatchJobResult::Filter(filtered) => {
                 waiting.readers.on_filter_job_done(cx, checked.id, filtered)

@@ -2,6 +2,7 @@
 //! execute.
 
 pub(crate) mod batch_check;
+pub(crate) mod confined;
 pub(crate) mod forward;
 pub(crate) mod key_index_file;
 pub(crate) mod prefix_filter;

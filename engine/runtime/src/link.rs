@@ -5,7 +5,7 @@ use crate::machine::file_system::FileSystem;
 use crate::own_problem::LocalProblemReporter;
 use crate::process::Controls;
 use crossbeam_queue::{ArrayQueue, SegQueue};
-use quorate_net::connection_set::HttpPages;
+use quorate_net::connection_set::{AdmittedNodes, HttpPages};
 use quorate_observe::admin::Pages;
 use quorate_raft::Peer;
 use quorate_security::Guard;
@@ -46,6 +46,8 @@ pub struct NodeChannels {
     pub durable_progress: OnceLock<Arc<DurableProgress>>,
     /// The HTTP pages that the peer listener serves.
     pub peer_http_pages: OnceLock<HttpPages>,
+    /// The nodes to which the application limits the peer listener.
+    pub admitted_nodes: AdmittedNodes,
     /// Observers to which this leader should announce itself.
     pub observers_to_invite: ArrayQueue<Peer>,
 }
@@ -68,6 +70,7 @@ impl NodeChannels {
             admin_endpoints: OnceLock::new(),
             durable_progress: OnceLock::new(),
             peer_http_pages: OnceLock::new(),
+            admitted_nodes: AdmittedNodes::default(),
             observers_to_invite: ArrayQueue::new(16),
         })
     }

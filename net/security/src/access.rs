@@ -13,6 +13,8 @@ pub struct ConnectionAccess {
     pub further_listener: Option<u16>,
     /// Whether the principal lacks permission to describe topics. Node addresses remain visible.
     pub hides_topics: bool,
+    /// Whether the principal may read only some keys, so that no response may have a whole batch.
+    pub is_confined_reader: bool,
     /// Whether the peer has identified itself as a node and is authorized to do so.
     pub is_node: bool,
     /// The version number of the node's certificates, users and ACL rules at the time the request

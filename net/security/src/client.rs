@@ -8,6 +8,7 @@ use crate::tls::stores::{Lookup, STORE_KEYS, TlsSettings};
 use crate::tls::trust::ClientTlsConfig;
 use crate::{SecurityError, tls};
 use quorate_properties as properties;
+use rustls::pki_types::CertificateDer;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -58,6 +59,8 @@ pub struct ClientSecurity {
     account: Option<Arc<Account>>,
     /// Whether falling back to plaintext is allowed, because some servers may not use TLS yet.
     takes_plain: bool,
+    /// The contents of the trust store when the settings were loaded.
+    trusted_certificates: Arc<[CertificateDer<'static>]>,
 }
 
 impl ClientSecurity {
@@ -119,13 +122,25 @@ impl ClientSecurity {
         files: &Files,
         account: Option<Account>,
     ) -> Result<Self, SecurityError> {
-        let tls = || tls::build_client_config(TlsSettings::read_for_client(get, files)?);
-        let tls = protocol.is_encrypted().then(tls).transpose()?;
+        let stores = || TlsSettings::read_for_client(get, files);
+        let stores = protocol.is_encrypted().then(stores).transpose()?;
+        let trusted = stores.iter().flat_map(|it| &it.trusted_certificates);
+        let trusted_certificates = trusted.cloned().collect();
+        let tls = stores.map(tls::build_client_config).transpose()?;
         Ok(Self {
             tls: tls.map(|side| Arc::new(Certificates(RwLock::new(side)))),
             account: account.map(Arc::new),
             takes_plain: false,
+            trusted_certificates,
         })
+    }
+
+    /// Returns the certificates of the trust store, or `None` without TLS. The list is empty if the
+    /// client trusts the CAs of the operating system.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn trusted_certificates(&self) -> Option<&[CertificateDer<'static>]> {
+        self.tls.as_ref().map(|_| &*self.trusted_certificates)
     }
 
     /// Replaces the certificates of this configuration and all its clones with those of `newer`.

@@ -74,7 +74,7 @@ pub struct ListenerSettings {
 }
 
 /// The security-related configuration of a node.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct NodeSettings {
     /// The ID of this node.
     pub node_id: NodeId,
@@ -94,6 +94,12 @@ pub struct NodeSettings {
     pub allows_without_rule: bool,
     /// Whether plaintext peers are accepted during a migration to TLS (`quorate.plaintext.peers`).
     pub takes_plain_peers: bool,
+    /// The path of the secret from which the node derives its certificates.
+    pub secret_file: Option<PathBuf>,
+    /// The names under which the node is reached, besides the advertised ones.
+    pub host_names: Vec<String>,
+    /// Whether listeners may admit anyone on the network (`quorate.insecure`).
+    pub is_insecure: bool,
 }
 
 /// Omits the setting values, which contain secrets.
@@ -137,6 +143,13 @@ impl NodeSettings {
             .value(&listener.name, "ssl.client.auth")
             .is_some_and(|value| value.eq_ignore_ascii_case("required"));
         listener.protocol.has_login() || (listener.protocol.is_encrypted() && needs_certificate)
+    }
+
+    /// Returns whether a connection to `listener` can do without a login and a certificate.
+    #[must_use]
+    pub fn admits_anyone(&self, listener: &ListenerSettings) -> bool {
+        !self.requires_authentication(listener)
+            || (self.takes_plain_peers && listener.kind == ListenerKind::Controller)
     }
 
     pub(crate) fn allows_downgrade(&self) -> bool {

@@ -218,7 +218,7 @@ impl OpenConnection {
     }
 }
 
-fn node_in_client_id(client_id: &str) -> Option<NodeId> {
+pub(super) fn node_in_client_id(client_id: &str) -> Option<NodeId> {
     client_id.strip_prefix(NODE_CLIENT_ID_PREFIX)?.parse().ok()
 }
 

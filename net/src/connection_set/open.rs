@@ -145,6 +145,9 @@ impl OpenConnection {
     pub(super) fn attach_verified_identity(&self, inbound: &mut Inbound) {
         inbound.slot.connection_access = self.security.access();
         match &mut inbound.request {
+            ApiRequest::Produce(request) => {
+                request.key_rights = self.security.confined_writer_rights();
+            }
             // DescribeGroups reports each member's client ID and host.
             ApiRequest::JoinGroup(request) => {
                 request.client_id = inbound.header.client_id.take().unwrap_or_default().into();

@@ -106,6 +106,11 @@ impl ConnectionSet {
         open.partial_request_wait_ns = 0;
         open.authorize(self.now, cache)?;
         let inbound = &mut cache.last_request;
+        if self.admitted_nodes.is_limited()
+            && let Some(refusal) = self.admitted_nodes.refusal(&self.known_voters, inbound)
+        {
+            return Err(Rejection::Answered(refusal));
+        }
         if open.caller.is_provisional() {
             open.caller = self.known_voters.identify(open, inbound);
             if !self.reserve.try_admit_caller(index, open, &self.limits) {

@@ -7,6 +7,7 @@ use super::{ConnectionSet, Origin};
 use bytes::Bytes;
 use quorate_wire::apis::refusals::denied_records;
 use quorate_wire::frame::LARGE_FRAME_THRESHOLD_BYTES;
+use quorate_wire::get_key::GetKeyResponse;
 use quorate_wire::template::MessageTemplate;
 use quorate_wire::{ApiResponse, ListenerKind, Writer};
 use std::borrow::Cow;
@@ -29,9 +30,16 @@ impl ConnectionSet {
             add_denied_groups_to_response(response, open.denied_group_responses.remove(at).1)
         });
         let response = whole.as_ref().unwrap_or(response);
+        let revoked = || open.security.revoked_read_error(origin.slot.access());
         let response = &*match response {
-            ApiResponse::Fetch(fetch) if open.security.has_lost_read() => {
-                Cow::Owned(denied_records(fetch))
+            ApiResponse::Fetch(fetch) if let Some(error) = revoked() => {
+                Cow::Owned(denied_records(fetch, error))
+            }
+            ApiResponse::GetKey(_) if let Some(error_code) = revoked() => {
+                Cow::Owned(ApiResponse::GetKey(GetKeyResponse {
+                    error_code,
+                    ..Default::default()
+                }))
             }
             ApiResponse::ListGroups(list) => Cow::Owned(open.security.visible_groups(list)),
             _ => Cow::Borrowed(response),
@@ -89,7 +97,8 @@ impl ConnectionSet {
         let is_shared = response.encode(version, &mut body).is_ok();
         for origin in origins {
             let open = self.connection_by_index(origin.connection.index);
-            let may_read = open.is_some_and(|open| !open.security.has_lost_read());
+            let access = origin.slot.access();
+            let may_read = open.is_some_and(|it| it.security.revoked_read_error(access).is_none());
             if is_shared && may_read && origin.version == version {
                 self.respond_encoded(origin, |out| out.put(body.as_bytes()));
             } else {

@@ -58,7 +58,7 @@ impl ConnectionSet {
                     self.close_unauthorized(index, &error);
                     return;
                 }
-                if open.security.is_excused() {
+                if open.protocol_state.waits_for_login() && open.security.is_excused() {
                     open.protocol_state.excuse_login();
                 }
                 if buf.len() == buf.capacity() && buf.capacity() < RECEIVE_BUFFER_BYTES_MAX {

@@ -1,11 +1,10 @@
 //! Sends responses and rejections from access control. Some are deferred until a password hash, a
-//! file write, a listing or the failed-login delay has finished.
+//! listing or the failed-login delay has finished.
 
 use super::{ConnectionId, ConnectionSet};
 use crate::Inbound;
-use quorate_raft::{ErrorCode, Instant};
-use quorate_security::{Login, PendingFileWrite, PendingJob, PendingListResponse, SecurityError};
-use quorate_wire::apis::refusals::with_error;
+use quorate_raft::Instant;
+use quorate_security::{Login, PendingListResponse, SecurityError};
 use quorate_wire::{ApiResponse, EncodeError};
 use std::sync::mpsc::TryRecvError;
 
@@ -18,7 +17,6 @@ const JOB_POLL_INTERVAL_MS: u64 = 2;
 enum DeferredResponse {
     Password,
     Refusal(Instant, SecurityError),
-    Change(Box<(Inbound, ApiResponse)>, PendingFileWrite),
     List(Box<(Inbound, ApiResponse)>, PendingListResponse),
 }
 
@@ -66,9 +64,8 @@ impl ConnectionSet {
         self.defer_response(index, DeferredResponse::Refusal(until, error));
     }
 
-    /// Sends a response that the security layer produced instead of the request handler. If the
-    /// response depends on a background job, such as a file write, it is sent when the job
-    /// finishes.
+    /// Sends a response that the security layer produced instead of the request handler. A listing
+    /// of users or ACL rules is sent when a worker has built it.
     pub(super) fn send_security_response(
         &mut self,
         index: u32,
@@ -78,13 +75,9 @@ impl ConnectionSet {
         let Some(open) = self.connections[index as usize].connection.as_mut() else {
             return;
         };
-        if let Some(pending) = open.security.take_pending_job() {
+        if let Some(listed) = open.security.take_pending_listing() {
             let exchange = Box::new((inbound, response));
-            let wait = match pending {
-                PendingJob::Change(written) => DeferredResponse::Change(exchange, written),
-                PendingJob::List(listed) => DeferredResponse::List(exchange, listed),
-            };
-            return self.defer_response(index, wait);
+            return self.defer_response(index, DeferredResponse::List(exchange, listed));
         }
         let said = open.protocol_state.respond_with(inbound.slot, &response);
         self.on_security_response_queued(index, said);
@@ -155,28 +148,6 @@ impl ConnectionSet {
                 DeferredResponse::List(exchange, listed) => {
                     self.poll_user_or_acl_listing(id, exchange, listed)
                 }
-                DeferredResponse::Change(exchange, written) => match written.try_recv() {
-                    Err(TryRecvError::Empty) => {
-                        self.queue_deferred_response(
-                            id,
-                            DeferredResponse::Change(exchange, written),
-                        );
-                    }
-                    result => {
-                        let (inbound, response) = *exchange;
-                        let result = result.unwrap_or_else(|_| {
-                            Err(SecurityError::new(
-                                "the node is shutting down. Retry the change",
-                            ))
-                        });
-                        let refusal = result.err().and_then(|error| {
-                            let code = ErrorCode::INVALID_REQUEST;
-                            let text = error.to_string();
-                            with_error(&inbound.request, inbound.slot.version(), code, &text)
-                        });
-                        self.send_security_response(id.index, inbound, refusal.unwrap_or(response));
-                    }
-                },
             }
         }
     }

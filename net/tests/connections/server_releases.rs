@@ -2,11 +2,9 @@
 
 use super::client_loops::connect;
 use super::scripted::{Port, Reply, fetched, metadata, produced};
-use quorate_client::{Client, ClientSecurity, Condition, KeyError, Write, batch, run};
-use quorate_net::access::change_node;
+use quorate_client::{Client, Condition, KeyError, Write, batch, run};
 use quorate_types::{ErrorCode, Offset};
 use quorate_wire::api_versions::ApiVersionsResponse;
-use quorate_wire::create_acls::{CreateAclsRequest, CreateAclsResponse};
 use quorate_wire::get_key::GetKeyResponse;
 use quorate_wire::hints::ClientHints;
 use quorate_wire::{ApiKey, ApiRequest, ListenerKind};
@@ -53,7 +51,6 @@ fn accept(port: u16, request: &ApiRequest) -> Reply {
         ApiRequest::Produce(_) => produced(ErrorCode::NONE, 7),
         ApiRequest::Fetch(_) => fetched(&["records"]),
         ApiRequest::GetKey(_) => Reply::Answer(GetKeyResponse::default().into()),
-        ApiRequest::CreateAcls(_) => Reply::Answer(CreateAclsResponse::default().into()),
         _ => metadata(&[port], 1),
     }
 }
@@ -155,23 +152,4 @@ fn leader_at_its_connection_limit_is_not_taken_for_an_older_release() {
     );
     let found = run(async { connect(&bootstrap).await.get("key").await });
     assert_eq!(found.expect("a loop").expect("a retry").entry, None);
-}
-
-#[test]
-fn change_of_a_file_is_refused_only_for_a_node_that_would_confirm_it_early() {
-    let change = |handshake| {
-        let (address, requests) = start_server(handshake);
-        let request = CreateAclsRequest::default().into();
-        let result = change_node(&address, &ClientSecurity::default(), &request);
-        (
-            result.map_err(|error| error.to_string()),
-            requests.try_iter().count(),
-        )
-    };
-    for handshake in [release_0_8, release_0_7, kafka] {
-        assert_eq!(change(handshake), (Ok(()), 1));
-    }
-    let (result, request_count) = change(release_0_2);
-    assert!(result.is_err_and(|text| text.contains("Upgrade the nodes")));
-    assert_eq!(request_count, 0);
 }

@@ -317,21 +317,25 @@ fn long_poll_fetch_returns_no_records_after_the_read_acl_is_removed() {
     let gate = guard.gates(ListenerKind::Client).remove(0);
     let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
     security.authorize(Instant(0), None, &MetadataRequest::default().into(), 9);
-    assert!(!security.has_lost_read());
+    let access = security.access();
+    assert_eq!(security.revoked_read_error(access), None);
     allow("bob");
     assert_eq!(guard.reload(), []);
-    assert!(security.has_lost_read());
+    let error = security.revoked_read_error(access).expect("it is revoked");
 
-    let denied = apis::refusals::denied_records(&FetchResponse {
-        responses: vec![FetchTopicResponse {
-            partitions: vec![FetchPartitionResponse {
-                records: vec!["records".into()],
+    let denied = apis::refusals::denied_records(
+        &FetchResponse {
+            responses: vec![FetchTopicResponse {
+                partitions: vec![FetchPartitionResponse {
+                    records: vec!["records".into()],
+                    ..Default::default()
+                }],
                 ..Default::default()
             }],
             ..Default::default()
-        }],
-        ..Default::default()
-    });
+        },
+        error,
+    );
     let denied = FetchResponse::try_from(denied).unwrap();
     let partition = &denied.responses[0].partitions[0];
     assert_eq!(partition.error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);

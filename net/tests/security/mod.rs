@@ -107,8 +107,7 @@ fn settings(dir: &Path, protocol: Protocol, values: &str) -> NodeSettings {
         users_file: dir.join("users.txt"),
         rules_file: None,
         super_users: Vec::new(),
-        allows_without_rule: false,
-        takes_plain_peers: false,
+        ..Default::default()
     }
 }
 

@@ -16,6 +16,7 @@ pub mod apis;
 mod codec;
 pub mod frame;
 pub mod hints;
+pub mod key_rights;
 mod messages;
 pub mod problems;
 pub mod right;

@@ -100,9 +100,9 @@ pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
 pub use produced::{
-    BatchInfo, check_produced, copy_with_producer_fields, dedup_floor_offset,
-    mark_batch_as_proposal, set_dedup_floor_offset, validate_and_detect_conditions,
-    validate_proposed_batch, with_max_timestamp,
+    BatchInfo, check_produced, copy_with_mapped_producer_id, copy_with_producer_fields,
+    dedup_floor_offset, mark_batch_as_proposal, set_dedup_floor_offset,
+    validate_and_detect_conditions, validate_proposed_batch, with_max_timestamp,
 };
 pub use quorum_state_file::{
     add_quorum_state_checksum, decode_quorum_state, decode_quorum_state_voters,

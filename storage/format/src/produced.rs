@@ -3,7 +3,7 @@
 
 use crate::batch::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE_FIELD_NAME,
-    stamp,
+    read_byte_array, stamp,
 };
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
@@ -88,6 +88,19 @@ pub fn copy_with_producer_fields(batch: &[u8], id: i64, epoch: i16, sequence: i3
     let mut copy = batch.to_vec();
     set_producer_fields(&mut copy, id, epoch, sequence);
     copy
+}
+
+/// Returns a copy of an unchecked `batch` whose producer ID is replaced by the result of `map`, or
+/// `None` if it has no producer. The checksum of the copy is valid only if the original one is.
+pub fn copy_with_mapped_producer_id(batch: &[u8], map: impl FnOnce(i64) -> i64) -> Option<Vec<u8>> {
+    let header = batch.first_chunk::<BATCH_HEADER_BYTES>()?;
+    let id = Some(i64::from_be_bytes(read_byte_array(header, 43))).filter(|id| *id >= 0)?;
+    let mut copy = batch.to_vec();
+    copy[43..51].copy_from_slice(&map(id).to_be_bytes());
+    let change = crc32c(&batch[21..]) ^ crc32c(&copy[21..]);
+    let crc = u32::from_be_bytes(read_byte_array(header, 17)) ^ change;
+    copy[17..21].copy_from_slice(&crc.to_be_bytes());
+    Some(copy)
 }
 
 /// Sets or clears the floor of a produced batch.
@@ -250,6 +263,17 @@ mod tests {
         let info = check_produced(&two_records()).unwrap();
         assert_eq!((info.count, info.codec), (2, Codec::None));
         assert_eq!((info.base_timestamp, info.max_timestamp), (1000, 1001));
+    }
+
+    #[test]
+    fn mapped_producer_id_keeps_a_checksum_valid_or_invalid() {
+        assert_eq!(copy_with_mapped_producer_id(&two_records(), |_| 7), None);
+        let mut batch = copy_with_producer_fields(&two_records(), 5, 0, 0);
+        let mapped = |batch: &[u8]| copy_with_mapped_producer_id(batch, |id| id + 2).unwrap();
+        assert_eq!(check_produced(&mapped(&batch)).unwrap().producer_id, 7);
+        batch[70] ^= 1;
+        let error = check_produced(&mapped(&batch)).unwrap_err();
+        assert_eq!(error.error_code(), ErrorCode::CORRUPT_MESSAGE);
     }
 
     #[test]

@@ -208,6 +208,8 @@ fn voter_command(program: &Program<'_>, host: Host, data_dir: &Path) -> Command 
         let (id, listen) = (voter_id(host), client_address(host));
         let arguments = quorate::start_arguments(id, &listen, &peers, program.settings);
         command.args(arguments).arg("--dir").arg(data_dir);
+        // Earlier releases ignore the variable, but would refuse the flag.
+        command.env("QUORATE_INSECURE", "true");
     } else {
         command.args(etcd_flags(host));
         command.arg("--data-dir").arg(data_dir);

@@ -2,6 +2,7 @@
 
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_config::ServerConfig;
+use quorate_net::connection_set::node_call_client_id;
 use quorate_raft::Endpoint;
 use quorate_runtime::link::NodeChannels;
 use quorate_state::driver::Promise;
@@ -16,6 +17,7 @@ pub(super) struct AdminCallRunner {
     /// The address of this node's controller listener, used to discover the leader.
     pub controller_address: Endpoint,
     topic: String,
+    client_id: String,
     pub channels: Arc<NodeChannels>,
     running_calls: AtomicUsize,
 }
@@ -25,6 +27,7 @@ impl AdminCallRunner {
         Arc::new(Self {
             controller_address: server.raft_listener().advertised.clone(),
             topic: server.topic_name.clone(),
+            client_id: node_call_client_id(server.node_id),
             channels,
             running_calls: AtomicUsize::new(0),
         })
@@ -44,6 +47,7 @@ impl AdminCallRunner {
         Client::builder(&[own], ListenerKind::Controller)
             .options(ClientOptions {
                 topic: self.topic.clone(),
+                client_id: self.client_id.clone(),
                 ..options
             })
             .security(guard.peers())

@@ -32,6 +32,7 @@ pub struct Config {
     voter_awaiting_port: Option<(i32, String)>,
     /// Whether all voter ports were freshly assigned by the operating system.
     pub(super) has_ephemeral_ports: bool,
+    pub(super) admits_only_voters: bool,
 }
 
 /// A validated configuration, ready to start a node.
@@ -111,6 +112,39 @@ impl Config {
     /// Sets a server configuration key, such as `admin.listener`, replacing any earlier value.
     pub fn set(mut self, key: &str, value: impl ToString) -> Self {
         self.setting_sources.set(CODE_SOURCE_NAME, key, value);
+        self
+    }
+
+    /// Secures all connections with the file from `quorate secret new`, which must be the same on
+    /// all nodes. The node reloads the file when it changes.
+    ///
+    /// A node that listens beyond loopback needs this call, [`insecure`](Self::insecure), or
+    /// settings for certificates of your own. Equivalent to setting `quorate.secret.file`.
+    pub fn secret(mut self, file: impl AsRef<Path>) -> Self {
+        // The program may change its working directory.
+        let file = file.as_ref();
+        match absolute(file).ok().as_deref().and_then(Path::to_str) {
+            Some(text) => self.set(keys::SECRET_FILE.name, text),
+            None => {
+                let fault = format!("the path {file:?} is empty or is not valid UTF-8");
+                self.argument_error.get_or_insert(fault);
+                self
+            }
+        }
+    }
+
+    /// Lets the node start although **anyone who reaches its address can read and change the log**.
+    /// Use this only on a trusted network.
+    ///
+    /// Equivalent to `quorate.insecure=true`, or to the variable `QUORATE_INSECURE=true`.
+    pub fn insecure(self) -> Self {
+        self.set(keys::INSECURE.name, true)
+    }
+
+    /// Starts the node as if [`admit_only_nodes`](crate::Node::admit_only_nodes) had named no node.
+    #[cfg(feature = "internal")]
+    pub fn admit_only_voters(mut self) -> Self {
+        self.admits_only_voters = true;
         self
     }
 
@@ -204,6 +238,7 @@ impl Config {
             recovery_options: RecoveryOptions::default(),
             voter_awaiting_port: None,
             has_ephemeral_ports: false,
+            admits_only_voters: false,
         }
     }
 

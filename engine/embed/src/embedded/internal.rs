@@ -8,6 +8,7 @@ mod peer_exchange;
 
 pub use super::start_error::{StartError, StartErrorCause};
 pub use peer_exchange::PeerExchange;
+pub use quorate_config::{is_insecure_by_variable, is_loopback_host};
 pub use quorate_format::{AgeRange, AgesRecord};
 pub use quorate_observe::admin::exposition;
 pub use quorate_observe::version::BUILD_KIND_SUFFIX;

@@ -58,12 +58,20 @@ impl<S: StateMachine> Node<S> {
             ));
         }
         let spec = StateMachineSpec::for_state_machine::<S>().map_err(StartError::other)?;
+        let admitted_nodes = config.admits_only_voters.then(Vec::new);
         let setup = config.load_and_validate().map_err(StartError::other)?;
         let server = &setup.server_config;
+        server.check_closed_to_network().map_err(|exposure| {
+            StartError::other(format!(
+                "{exposure}. Give all nodes the same Config::secret, or call Config::insecure on a \
+                 trusted network"
+            ))
+        })?;
         let applier = catch_unwind(AssertUnwindSafe(|| Applier::new(state))).map_err(|panic| {
             StartError::other(format!("next_offset panicked: {}", panic_message(&*panic)))
         })?;
         let link = NodeChannels::new(spec, applier.shared_progress());
+        link.admitted_nodes.set(admitted_nodes);
         let lifecycle = Lifecycle::new(Arc::clone(&link));
         let mut handle = NodeInner {
             lifecycle: Arc::clone(&lifecycle),

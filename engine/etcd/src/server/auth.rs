@@ -2,8 +2,8 @@
 //! permission when it applies them.
 
 use super::call::{BudgetedResponse, Call};
-use super::kv;
 use super::tokens::TokenProvider;
+use super::{kv, peer_port};
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
     AuthStatusResponse, Empty, LoginRequest, LoginResponse, Name, PasswordRequest, Permission,
@@ -36,7 +36,12 @@ async fn read_current_auth(call: &Call) -> Result<Auth> {
 }
 
 pub async fn enable(call: &Call, _: Empty) -> Result<BudgetedResponse> {
-    propose_auth_change(call, |change| change.enable = true).await
+    if !read_current_auth(call).await?.is_enabled {
+        peer_port::check_no_member_is_exposed(&call.member).await?;
+    }
+    let response = propose_auth_change(call, |change| change.enable = true).await;
+    peer_port::update_admission(&call.member);
+    response
 }
 
 pub async fn disable(call: &Call, request: Empty) -> Result<BudgetedResponse> {

@@ -2,7 +2,7 @@
 //! and auto-compaction.
 
 use super::member::{HealthState, Member};
-use super::{lease_ages, members, memory, pages, renewals, voters};
+use super::{lease_ages, members, memory, pages, peer_port, renewals, voters};
 use crate::api::messages::Revision;
 use crate::state::ids::member_id;
 use crate::state::life_cycle::MemberPhase;
@@ -62,13 +62,13 @@ async fn run_auth_maintenance(member: Arc<Member>) {
     for round in 0..u64::MAX {
         sleep(5 * TICK_INTERVAL).await;
         let is_auth_enabled = member.state_machine.is_auth_enabled();
-        if let Some(url) = member.unauthenticated_peer_url.as_ref()
+        if let Some(url) = &member.peer_port.unauthenticated_url
             && is_auth_enabled
             && !was_auth_enabled
         {
             tracing::warn!(
-                "authentication is enabled, but anyone who reaches {url} can read and write all \
-                 keys without it. Use https and --peer-trusted-ca-file"
+                "authentication is enabled, but anyone who reaches {url} can pose as a member, and \
+                 read and write all keys. Use --secret, or https and --peer-trusted-ca-file"
             );
         }
         was_auth_enabled = is_auth_enabled;
@@ -129,6 +129,7 @@ async fn monitor_leader_and_health(member: Arc<Member>) {
             warn_of_pending_voters(&member);
         }
         let listed = members::local_member_list(&member);
+        peer_port::update_admission(&member);
         if published.as_ref() != Some(&listed) {
             pages::publish_peer_port_pages(&member, listed.clone());
             published = Some(listed);

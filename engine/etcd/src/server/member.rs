@@ -1,6 +1,7 @@
 //! The local cluster member, through which RPC handlers read the state and propose commands.
 
 use super::passwords::PasswordHasher;
+use super::peer_port::PeerPort;
 use super::tokens::TokenProvider;
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{Header, MemberInfo};
@@ -51,8 +52,7 @@ pub struct MemberSetup {
     /// The other members listed in `--initial-cluster`, used to name voters that have never
     /// started.
     pub initial_members: Vec<MemberInfo>,
-    /// This member's peer listener URL, if it accepts peers without a certificate.
-    pub unauthenticated_peer_url: Option<String>,
+    pub peer_port: PeerPort,
     /// Whether the member was started with `--force-new-cluster`, and must therefore remove all
     /// other members.
     pub is_force_new_cluster: bool,
@@ -87,7 +87,7 @@ pub struct Member {
     /// A random number that distinguishes this start of the member from its others.
     pub incarnation_id: i64,
     pub initial_members: Vec<MemberInfo>,
-    pub unauthenticated_peer_url: Option<String>,
+    pub peer_port: PeerPort,
     pub is_force_new_cluster: bool,
     /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
     pub has_updated_peer_url: bool,
@@ -170,7 +170,7 @@ impl Member {
             info: place.info,
             incarnation_id: random_id(),
             initial_members: place.initial_members,
-            unauthenticated_peer_url: place.unauthenticated_peer_url,
+            peer_port: place.peer_port,
             is_force_new_cluster: place.is_force_new_cluster,
             has_updated_peer_url: place.has_updated_peer_url,
             token_provider: rules.token_provider,

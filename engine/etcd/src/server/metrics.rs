@@ -185,8 +185,8 @@ fn write_state_metrics(text: &mut Exposition, member: &Member) {
         "",
         state.applied_put_count,
     );
-    let open_port = member.unauthenticated_peer_url.as_deref();
-    let open_port = open_port.filter(|_| store.auth.is_enabled);
+    let open_port = (member.peer_port.unauthenticated_url.as_ref()).map(ToString::to_string);
+    let open_port = open_port.as_deref().filter(|_| store.auth.is_enabled);
     write_info_gauge(text, "quorate_etcd_open_peer_port", "url", open_port);
 }
 

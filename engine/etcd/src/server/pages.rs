@@ -76,7 +76,12 @@ pub fn publish_peer_port_pages(member: &Member, listed: Vec<MemberInfo>) {
         entry
     });
     let listed = serde_json::Value::from_iter(listed).to_string();
-    member
-        .node
-        .publish_peer_http_pages(vec![("/members", listed), ("/version", version_json())]);
+    member.node.publish_peer_http_pages(vec![
+        ("/members", listed),
+        ("/version", version_json()),
+        (
+            super::peer_port::EXPOSED_PAGE,
+            member.peer_port.is_exposed.to_string(),
+        ),
+    ]);
 }

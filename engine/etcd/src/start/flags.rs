@@ -155,8 +155,12 @@ impl Flags {
             flags.set(&format!("--{name}"), name, value, true)?;
         }
         for (variable, value) in variables.filter(|(_, value)| !value.is_empty()) {
-            if variable.starts_with("etcd_") || is_bitnami_env_var(&variable) {
+            // etcd has no such flags, so these variables are meant for other programs.
+            let is_foreign = ["ETCD_SECRET", "ETCD_INSECURE"].contains(&&*variable);
+            if variable.starts_with("etcd_") || is_bitnami_env_var(&variable) || is_foreign {
                 flags.ignored_flags.push(variable);
+            } else if variable == "QUORATE_SECRET_FILE" {
+                flags.set(&variable, "secret", value.trim(), false)?;
             } else if let Some(name) = variable.strip_prefix("ETCD_") {
                 // Unknown names are allowed, because other software also sets `ETCD_*` variables.
                 flags.set(

@@ -5,7 +5,7 @@ use super::engine_errors::describe_with_etcd_flags;
 use super::flags::Flags;
 use super::{directory, layout, peer_tls, ports, problems};
 use crate::state::machine::EtcdStateMachine;
-use quorate_engine::internal::BackupWriter;
+use quorate_engine::internal::{BackupWriter, is_insecure_by_variable};
 use quorate_engine::{Config, Node};
 use std::error::Error;
 use std::path::Path;
@@ -19,6 +19,8 @@ const ANY_FILE_SYSTEM_SETTING: &str = "log.dirs.any.file.system";
 pub struct EngineSetup {
     pub config: Config,
     pub peer_tls: peer_tls::PeerTls,
+    /// Whether the peer port may stay open although authentication is on.
+    pub is_insecure: bool,
 }
 
 pub fn configure(
@@ -46,8 +48,8 @@ pub fn configure(
         true => Config::join(dir, cluster.node_id, &own, &listed),
         false => Config::new(dir, cluster.node_id, &listed),
     };
-    // Like etcd, accept any file system.
-    let mut config = config.set(ANY_FILE_SYSTEM_SETTING, true);
+    // Like etcd, accept any file system, and start with an open peer port.
+    let mut config = config.set(ANY_FILE_SYSTEM_SETTING, true).insecure();
     if !cluster.has_ephemeral_peer_port() {
         let listener = ports::peer_listen_address(&cluster.listen_peer_url);
         config = config
@@ -78,11 +80,20 @@ pub fn configure(
         if key.trim() == "quorate.plaintext.peers" && !value.trim().eq_ignore_ascii_case("false") {
             peers.requires_client_cert = false;
         }
+        if let Some(flag) = ["secret", "insecure"]
+            .iter()
+            .find(|flag| key.trim().starts_with(&format!("quorate.{flag}")))
+        {
+            return Err(format!("--quorate cannot set {key}. Use --{flag}").into());
+        }
         config = config.set(key, value);
     }
     Ok(EngineSetup {
         config,
         peer_tls: peers,
+        is_insecure: flags
+            .get_bool("insecure")?
+            .unwrap_or_else(is_insecure_by_variable),
     })
 }
 
@@ -92,6 +103,7 @@ pub fn start(
     EngineSetup {
         mut config,
         peer_tls,
+        ..
     }: EngineSetup,
     archive: Option<&Arc<BackupWriter>>,
     machine: EtcdStateMachine,

@@ -11,7 +11,7 @@ use rustls::sign::CertifiedKey;
 use std::error::Error;
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The longest name that Linux allows for an in-memory file.
@@ -38,6 +38,15 @@ pub fn configure(
     cluster: &ClusterConfig,
 ) -> Result<(Config, PeerTls), Box<dyn Error>> {
     let mut peers = PeerTls::default();
+    if let Some(secret) = flags.get::<PathBuf>("secret")? {
+        if tls_flags::parse_tls_files(flags, "peer-", false).is_err() {
+            return Err(
+                "--secret provides the peer certificates. Remove the other flags for them".into(),
+            );
+        }
+        peers.requires_client_cert = true;
+        return Ok((config.secret(secret), peers));
+    }
     let files = tls_flags::parse_tls_files(flags, "peer-", cluster.listen_peer_url.is_tls)?;
     let caller = client_certificate_files(flags, files.as_ref())?;
     if let Some(files) = &files
@@ -80,8 +89,8 @@ pub fn configure(
             peers.requires_client_cert = true;
         } else {
             tracing::warn!(
-                "any client can read all keys at {}, without a certificate. Use https and \
-                 --peer-trusted-ca-file",
+                "any client can read all keys at {}, without a certificate. Use --secret, or \
+                 https and --peer-trusted-ca-file",
                 cluster.listen_peer_url
             );
         }

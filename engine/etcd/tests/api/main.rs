@@ -32,6 +32,7 @@ mod membership;
 mod metrics;
 mod model;
 mod moving;
+mod peer_port;
 mod returning;
 mod rollbacks;
 mod runbooks;

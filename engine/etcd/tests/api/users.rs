@@ -448,6 +448,6 @@ fn certificate_name_authenticates_grpc_but_never_json_requests() {
 #[test]
 fn unprotected_peer_port_is_reported_once_auth_is_enabled() {
     let members = with_auth(1, "");
-    let warning = format!("anyone who reaches {} can read", members.url(100));
+    let warning = format!("anyone who reaches {} can pose", members.url(100));
     members.wait_for_log(0, &warning);
 }

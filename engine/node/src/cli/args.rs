@@ -5,6 +5,7 @@ mod group;
 mod keys;
 mod quorum_address;
 mod recover;
+mod secret;
 mod security;
 mod start;
 mod start_archive;
@@ -13,10 +14,11 @@ pub(super) use archive::{ArchiveCommand, CopyKeysArgs, MomentArgs, UpdateArgs};
 pub(super) use group::{GroupCommand, OffsetResetTarget};
 pub(super) use keys::KeyCommand;
 use quorum_address::parse_addresses;
-pub(super) use quorum_address::{Access, Bootstrap, BootstrapAddresses, Quorum};
+pub(super) use quorum_address::{Access, Bootstrap, BootstrapAddresses, Credentials, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
+pub(super) use secret::SecretCommand;
 pub(super) use security::{
-    AclCommand, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
+    AclCommand, AddUserArgs, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
 };
 pub(super) use start::{StartArgs, StartCommand};
 pub(super) use start_archive::StartArchiveArgs;
@@ -35,7 +37,8 @@ use std::path::PathBuf;
     version = quorate_observe::version::VERSION_AND_BUILD_KIND,
     after_help = "\
 Run one node of a quorum (see `quorate start --help`):
-  quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
+  quorate secret new quorum.secret                      once, then copy the file to each node
+  quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --secret quorum.secret
 
 Or try Quorate on this machine:
   quorate dev                      run three voters, then continue in another terminal
@@ -128,6 +131,9 @@ pub(super) enum Command {
     /// Show, reset or delete consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Create or replace the secret that secures a quorum
+    #[command(subcommand)]
+    Secret(SecretCommand),
     /// Add, remove or list the users that can log in
     #[command(subcommand)]
     User(UserCommand),
@@ -192,7 +198,6 @@ impl Command {
             Self::CopyKeys(args) => Some(&args.quorum.access),
             Self::Group(command) => Some(&command.quorum_args().access),
             Self::User(command) => Some(&command.quorum_or_file().bootstrap.quorum.access),
-            Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
             Self::Security(SecurityCommand::Switch(args)) => Some(&args.quorum.access),
             Self::Acl(command) => Some(&command.quorum_or_file().bootstrap.quorum.access),
             _ => None,

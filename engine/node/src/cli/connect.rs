@@ -2,13 +2,13 @@
 
 use super::CliError;
 use super::advice::join_errors;
-use super::args::Access;
+use super::args::{Access, Credentials};
 use crate::logging;
 use quorate_client as client;
 use quorate_client::{Client, ClientBuilder, ClientError, ClientOptions, Search};
 use quorate_raft::Endpoint;
 use quorate_replica::problems::majority::LostMajority;
-use quorate_security::ClientSecurity;
+use quorate_security::{ClientSecurity, Files, SecretFile};
 use quorate_wire::ListenerKind;
 use std::sync::OnceLock;
 use std::thread;
@@ -83,12 +83,17 @@ fn report_slow_leader_discovery(search: &Search) {
 /// The client security settings. They are global because a command connects to only one quorum.
 static CLIENT_SECURITY: OnceLock<ClientSecurity> = OnceLock::new();
 
-/// Loads `--command-config`, if given, as the security settings for all connections of this
-/// process.
+/// Loads `--command-config` or `--secret`, if given, as the security settings for all connections
+/// of this process.
 pub(super) fn load_client_security(access: &Access) -> Result<(), CliError> {
-    if let Some(path) = &access.command_config {
-        let _ = CLIENT_SECURITY.set(ClientSecurity::from_file(path)?);
-    }
+    let security = match access.credentials() {
+        Some(Credentials::CommandConfig(path)) => ClientSecurity::from_file(&path)?,
+        Some(Credentials::Secret(path)) => {
+            SecretFile::read(&path, &Files::default())?.client_security()?
+        }
+        None => return Ok(()),
+    };
+    let _ = CLIENT_SECURITY.set(security);
     Ok(())
 }
 

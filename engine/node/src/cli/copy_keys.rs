@@ -6,6 +6,7 @@
 mod write;
 
 use super::archive::ServedMoment;
+use super::args::Credentials;
 use super::args::{BootstrapAddresses, CopyKeysArgs};
 use super::connect::{client_options, connect, run_client_command};
 use super::error::{CliError, Failure};
@@ -93,9 +94,10 @@ fn delete_command(args: &CopyKeysArgs, entry: &Entry) -> String {
         let servers = shell_word(join_addresses(&servers));
         words.push(format!("--bootstrap-server {servers}"));
     }
-    if let Some(path) = &quorum.access.command_config {
-        words.push(format!("--command-config={}", shell_word(path)));
-    }
+    words.extend(quorum.access.credentials().map(|it| match it {
+        Credentials::CommandConfig(path) => format!("--command-config={}", shell_word(path)),
+        Credentials::Secret(path) => format!("--secret={}", shell_word(path)),
+    }));
     words.push(format!("-- {}", shell_word(OsStr::from_bytes(&entry.key))));
     words.join(" ")
 }

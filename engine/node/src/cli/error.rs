@@ -39,12 +39,13 @@ pub enum CliError {
     /// An operation on certificates, credentials, users or ACL rules failed.
     #[error(transparent)]
     Security(#[from] SecurityError),
-    /// A change to the users or ACL files may not have reached every node.
-    #[error("not all nodes have the change: {nodes}. Fix the cause, then repeat the command")]
-    NotOnAllNodes {
-        /// The nodes that were missed, each with the reason.
-        nodes: String,
-    },
+    /// The node would be open to other machines.
+    #[error(
+        "{0}. Run `quorate secret new FILE` once, and give each node --secret FILE \
+         (quorate.secret.file). On a trusted network, give --insecure (QUORATE_INSECURE=true) \
+         instead. See docs/security.md"
+    )]
+    Exposed(#[from] quorate_config::Exposure),
     /// Standard input contained no password.
     #[error("standard input has no password. Pass the password as one line on standard input")]
     NoPassword,

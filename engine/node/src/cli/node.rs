@@ -183,7 +183,9 @@ pub(super) fn run_server(args: &ServerArgs) -> Result<(), CliError> {
             Purpose::Trial,
         )?)
     } else {
-        Ok(run_node(read_config(&args.config)?, Purpose::Production)?)
+        let config = read_config(&args.config)?;
+        config.check_closed_to_network()?;
+        Ok(run_node(config, Purpose::Production)?)
     }
 }
 
@@ -271,6 +273,7 @@ impl Bootstrap {
             topic: quorum.topic().to_owned(),
             access: Access {
                 command_config: quorum.client_file(),
+                secret: None,
             },
         };
         Self {

@@ -28,6 +28,7 @@ const PEER_PORT: u16 = 9093;
 pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
     let args = &command.node;
     let config = build_config(args).map_err(Failure::Refused)?;
+    (config.check_closed_to_network()).map_err(super::CliError::from)?;
     let has_own_listeners = args.listen.is_some() || args.config.is_none();
     let dir = config.log_dir.clone();
     let backup = command.from.as_deref().map(quorate_properties::with_home);
@@ -119,6 +120,17 @@ pub(super) fn build_config(args: &StartArgs) -> Result<ServerConfig, String> {
     if let Some(topic) = &args.topic {
         keys.set_from_flag("--topic", &keys::TOPIC_NAME, topic)?;
     }
+    if let Some(file) = &args.secret {
+        // The flag wins, because a shell may have the variable for its commands.
+        (keys.0).set(
+            "--secret",
+            keys::SECRET_FILE.name,
+            path_text("--secret", file)?,
+        );
+    }
+    if args.insecure {
+        keys.set_from_flag("--insecure", &keys::INSECURE, "true")?;
+    }
     let own = keys.set_voters_or_join(args, id)?;
     keys.set_listeners(args, own)?;
     keys.set_default(&keys::PROCESS_ROLES, "controller")?;
@@ -177,14 +189,7 @@ impl ConfigBuilder {
         let Some(dir) = flag else {
             return Ok(());
         };
-        let whole = absolute(quorate_properties::with_home(dir)).ok();
-        let text = whole.as_deref().and_then(Path::to_str);
-        let text = text
-            .filter(|text| text.trim_end() == *text)
-            .ok_or_else(|| {
-                format!("--dir {dir:?} is not UTF-8, or ends with a space. Choose another name")
-            })?;
-        self.set_from_flag("--dir", key, text)
+        self.set_from_flag("--dir", key, &path_text("--dir", dir)?)
     }
 
     /// Applies `--voters` or `--join`, and returns this node's address in the voter list, if any.
@@ -281,6 +286,16 @@ impl ConfigBuilder {
         self.0.set(source, keys::ADVERTISED_LISTENERS.name, all);
         Ok(())
     }
+}
+
+/// Returns the absolute form of `path` as the value of a configuration key.
+fn path_text(flag: &str, path: &Path) -> Result<String, String> {
+    let whole = absolute(quorate_properties::with_home(path)).ok();
+    let text = whole.as_deref().and_then(Path::to_str);
+    let text = text.filter(|text| text.trim_end() == *text);
+    text.map(str::to_owned).ok_or_else(|| {
+        format!("{flag} {path:?} is not UTF-8, or ends with a space. Choose another name")
+    })
 }
 
 fn is_wildcard(address: &Endpoint) -> bool {

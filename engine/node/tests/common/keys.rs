@@ -100,8 +100,12 @@ pub fn failure_of(result: Result<Offset, KeyError>) -> (u32, Option<Offset>) {
 
 /// Returns a copy of `batch` whose records are compressed with gzip.
 pub fn gzipped(batch: &[u8]) -> TestResult<Bytes> {
-    let mut encoder =
-        flate2::write::GzEncoder::new(batch[..61].to_vec(), flate2::Compression::fast());
+    gzipped_at_level(batch, flate2::Compression::fast())
+}
+
+/// Works like [`gzipped`]. At level 0, the bytes of the records stay recognizable.
+pub fn gzipped_at_level(batch: &[u8], level: flate2::Compression) -> TestResult<Bytes> {
+    let mut encoder = flate2::write::GzEncoder::new(batch[..61].to_vec(), level);
     encoder.write_all(&batch[61..])?;
     let mut batch = encoder.finish()?;
     let length = u32::try_from(batch.len() - 12)?;

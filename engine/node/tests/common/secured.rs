@@ -118,9 +118,6 @@ impl Secured {
     }
 
     /// Moves the users and ACL rules from their files into the log.
-    ///
-    /// A new leader first waits for observers for longer than a fetch timeout, so failure detection
-    /// must not be off.
     pub fn switch(&self) {
         let mut switch = Command::new(QUORATE);
         switch.args([

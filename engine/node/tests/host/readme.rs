@@ -23,7 +23,9 @@ mount --bind hosts /etc/hosts
 /// Translates a README line into shell code. Like a human reader, the code waits until a server is
 /// ready before it continues.
 fn in_script(line: &str) -> String {
-    let line = line.replace("cargo run --", "quorate");
+    let line = line
+        .replace("cargo run --", "quorate")
+        .replace("/etc/quorate/", "");
     let command = line.split(" #").next().unwrap_or_default().trim();
     let until = |ready: &str| format!("until {ready}; do kill -0 $!; sleep 0.1; done");
     match command.split(' ').take(2).collect::<Vec<_>>()[..] {
@@ -63,7 +65,10 @@ fn in_script(line: &str) -> String {
                 format!("unshare --mount sh -c '{disk} && exec {own}' &\n")
             };
             let all = [(1, "one"), (2, "two"), (3, "three")].map(machine).concat();
-            all + "quorate put real works --bootstrap-server one.example:9092\n\
+            "quorate secret new quorum.secret\n".to_owned()
+                + &all
+                + "export QUORATE_SECRET_FILE=quorum.secret\n\
+                   quorate put real works --bootstrap-server one.example:9092\n\
                    quorate get real --bootstrap-server two.example:9092"
         }
         _ => command.to_owned(),

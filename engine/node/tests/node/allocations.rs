@@ -281,8 +281,7 @@ fn permission_check_does_not_allocate() {
         users_file: dir.path().join("users.txt"),
         rules_file: Some(dir.path().join("acls.txt")),
         super_users: Vec::new(),
-        allows_without_rule: false,
-        takes_plain_peers: false,
+        ..Default::default()
     };
     let guard = Guard::load(settings, Default::default(), None).unwrap();
     let mut import = guard.begin_file_import(None).unwrap();

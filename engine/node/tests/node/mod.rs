@@ -12,6 +12,7 @@ mod dev_output;
 mod documentation;
 mod documented_commands;
 mod expansion;
+mod exposure;
 mod failing_disk;
 mod file_modes;
 mod flush_method;

@@ -7,6 +7,7 @@
 
 mod existing;
 mod keys;
+mod own_certificates;
 mod security;
 
 use super::pages::{Block, Page, pages};
@@ -34,6 +35,7 @@ const ARCHIVE: &str = "docs/archive.md";
 const BACKUP: &str = "docs/backup.md";
 const RETENTION: &str = "docs/retention.md";
 const SECURITY: &str = "docs/security.md";
+const OWN_CERTIFICATES: &str = "docs/own-certificates.md";
 const EXISTING: &str = "docs/existing-installations.md";
 
 const ON_KUBERNETES: &str = "packaging/helm/tests runs these steps on a real cluster";
@@ -67,12 +69,15 @@ const RUN: &[(&str, &str)] = &[
     (BACKUP, "A secured quorum"),
     (RETENTION, "Disk space"),
     (SECURITY, "Set up a secured quorum"),
-    (SECURITY, "Change users and ACLs"),
-    (SECURITY, "Add a node to a secured quorum"),
-    (SECURITY, "Move the leader of a secured quorum"),
-    (SECURITY, "Renew a certificate"),
-    (SECURITY, "Reset a lost administrator password"),
+    (SECURITY, "Give each team its keys"),
+    (SECURITY, "Replace the secret"),
     (SECURITY, "Secure a running quorum"),
+    (OWN_CERTIFICATES, "Set up the quorum"),
+    (OWN_CERTIFICATES, "Add a node"),
+    (OWN_CERTIFICATES, "Move the leader"),
+    (OWN_CERTIFICATES, "Renew a certificate"),
+    (OWN_CERTIFICATES, "Reset a lost administrator password"),
+    (OWN_CERTIFICATES, "Secure a running quorum"),
     (EXISTING, "Switch to the log"),
     (EXISTING, "A missing file, and a new disk"),
     (EXISTING, "Set up a quorum from files"),
@@ -374,6 +379,12 @@ impl Machine {
         self.wait_until_ready();
     }
 
+    /// Returns what the servers of this machine have logged.
+    fn log(&self) -> String {
+        let path = self.cluster.directory().join(format!("{}.log", self.name));
+        fs::read_to_string(path).expect("a log")
+    }
+
     fn wait_until_ready(&mut self) {
         self.run_until_done("curl -fs http://127.0.0.1:9644/readyz");
     }
@@ -433,7 +444,7 @@ fn readme_quick_start_quorum_survives_a_node_kill() -> TestResult {
     };
     assert_eq!(
         real.code,
-        blocks("docs/setup.md", "Set up a quorum")[0].code
+        blocks("docs/setup.md", "Set up a quorum")[1].code
     );
     machine.run(&format!("quorate dev --base-port {base}"));
     machine.run_until_done("quorate quorum describe");
@@ -523,13 +534,37 @@ fn run_on_all(machines: &mut [Machine], code: &str) {
     });
 }
 
-/// Runs "Set up a quorum" on three machines, and returns the command that starts a voter.
-fn set_up(voters: &mut [Machine]) -> String {
-    let [start, use_it] = steps(SETUP, "Set up a quorum");
-    run_on_all(voters, &start);
+/// The path of `/etc/quorate/quorum.secret` inside a machine's directory.
+const SECRET: &str = "etc/quorum.secret";
+
+/// Copies the secret of `from` to `machines`, and makes the commands of all of them use it.
+fn share_secret(from: &mut Machine, machines: &mut [Machine]) {
+    let secret = fs::read_to_string(from.dir.join(SECRET)).expect("a secret");
+    for machine in machines.iter_mut().chain([from]) {
+        let path = machine.dir.join(SECRET);
+        fs::write(&path, &secret).expect("a file");
+        (machine.variables).push(("QUORATE_SECRET_FILE", path.display().to_string()));
+    }
+}
+
+/// Runs "Set up a quorum" on the first three of `nodes`. The others only get the secret.
+fn set_up(workstation: &mut Machine, nodes: &mut [Machine]) {
+    let [create, start, use_it] = steps(SETUP, "Set up a quorum");
+    workstation.run(&create);
+    share_secret(workstation, nodes);
+    run_on_all(&mut nodes[..3], &start);
+    nodes[..3].iter_mut().for_each(Machine::wait_until_ready);
+    assert!(workstation.run(&use_it).contains("leader"));
+}
+
+/// Runs "Set up a quorum" with `--insecure` in place of the secret, as the page allows.
+fn set_up_open(voters: &mut [Machine]) {
+    let [_, start, _] = steps(SETUP, "Set up a quorum");
+    run_on_all(
+        voters,
+        &start.replace("--secret /etc/quorate/quorum.secret", "--insecure"),
+    );
     voters.iter_mut().for_each(Machine::wait_until_ready);
-    assert!(voters[0].run(&use_it).contains("leader"));
-    start
 }
 
 /// Runs "Save a backup" on `workstation`, and copies the backup to `voters`.
@@ -551,7 +586,7 @@ fn documented_maintenance_restore_and_recovery_steps_work() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut voters = machines(&cluster, 4);
     let mut workstation = voters.remove(3);
-    set_up(&mut voters);
+    set_up(&mut workstation, &mut voters);
 
     let [describe, ready] = steps(MAINTENANCE, "Restart and upgrade");
     workstation.run(&describe);
@@ -596,7 +631,7 @@ fn documented_voter_change_steps_work() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut nodes = machines(&cluster, 7);
     let mut workstation = nodes.remove(6);
-    set_up(&mut nodes[..3]);
+    set_up(&mut workstation, &mut nodes);
 
     let [describe, move_aside] = steps(REPAIR, "Formatting: when it is safe");
     let [verify] = steps(REPAIR, "Check a log offline");

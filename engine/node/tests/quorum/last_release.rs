@@ -3,6 +3,7 @@
 
 mod clients;
 mod log_version_5;
+mod opt_out;
 mod programs;
 mod workers;
 

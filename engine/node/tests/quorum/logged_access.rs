@@ -184,7 +184,8 @@ fn followers_show_an_acl_change_once_acknowledged_despite_concurrent_changes() -
         // The leader's wait for slow voters is limited, so only a quick response promises anything.
         let has_waited = response.results[0].error_code.is_none() && began.elapsed() < s(1) / 2;
         for port in ports.iter().filter(|_| has_waited) {
-            let listed: DescribeAclsResponse = call(*port, list_rules());
+            let [kafkas_rules, _] = list_rules();
+            let listed: DescribeAclsResponse = call(*port, kafkas_rules);
             let mut all = listed.resources.iter().flat_map(|it| &it.acls);
             let is_listed = all.any(|it| it.principal == format!("User:{name}"));
             checked.fetch_add(1, Ordering::Relaxed);

@@ -49,6 +49,7 @@ mod idempotence;
 mod identities;
 mod kafka_acls;
 mod key_index_build;
+mod key_prefixes;
 mod keys;
 mod killed_recovery;
 pub mod last_release;

@@ -237,8 +237,10 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 
     let servers = secured.voters.bootstrap();
     let add = ["user", "add", "bob", "--bootstrap-server", &servers];
-    let changed = quorate(&add, "bob's secret\n", WAIT_TIMEOUT).expect_success();
-    assert_eq!(changed, "changed node 1\nchanged node 2\nchanged node 3\n");
+    let refused = quorate(&add, "bob's secret\n", WAIT_TIMEOUT).stderr;
+    assert!(refused.contains("quorate security switch"), "{refused}");
+    secured.switch();
+    quorate(&add, "bob's secret\n", WAIT_TIMEOUT).expect_success();
     let rule = "allow READ topic * User:bob";
     quorate(
         &["acl", "add", rule, "--bootstrap-server", &servers],
@@ -291,7 +293,6 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 
 #[test]
 fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> TestResult {
-    // A new leader waits for a fetch timeout before it changes the rules in the files.
     let mut secured = Secured::format(voters(3).failure_detection(FailureDetection::Fixed))?;
     for id in 1..=3 {
         secured.voters.set(id, "super.users=User:localhost")?;
@@ -299,6 +300,7 @@ fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> Te
         fs::write(secured.voters.data_dir(id).join("acls.txt"), rules)?;
     }
     secured.voters.start_all()?;
+    secured.switch();
     let leader = secured.voters.leader()?.leader_id;
     let servers = secured.voters.bootstrap();
     let (_, port) = address(&secured.voters.listener(leader, "CLIENT"));

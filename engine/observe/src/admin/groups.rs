@@ -1,7 +1,10 @@
 //! Reports the lag and the storage use of consumer groups in the metrics and on the status page.
+//!
+//! The admin listener has no logins, so it names only the groups that `User:ANONYMOUS` may list.
 
 use super::exposition::{Exposition, MetricType};
 use quorate_replica::replica::ConsumerGroupReport;
+use quorate_security::Guard;
 use quorate_storage::{GroupMembers, GroupOffsets};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -58,13 +61,17 @@ fn quota_usages(report: &ConsumerGroupReport) -> [QuotaUsage; 3] {
     ]
 }
 
-fn most_recently_active_groups(report: &ConsumerGroupReport) -> Vec<ConsumerGroupStatus<'_>> {
+fn most_recently_active_groups<'a>(
+    report: &'a ConsumerGroupReport,
+    guard: Option<&Guard>,
+) -> Vec<ConsumerGroupStatus<'a>> {
     let Some((earliest, latest)) = report.log_offset_range else {
         return Vec::new();
     };
     let groups = report
         .offsets
         .iter()
+        .filter(|(name, _)| guard.is_none_or(|guard| guard.is_group_public(name)))
         .map(|(name, committed)| ConsumerGroupStatus {
             name,
             offset: committed.offset.0,
@@ -79,7 +86,7 @@ fn most_recently_active_groups(report: &ConsumerGroupReport) -> Vec<ConsumerGrou
 }
 
 impl<'a> ConsumerGroupsSection<'a> {
-    pub(super) fn from_report(report: &'a ConsumerGroupReport) -> Self {
+    pub(super) fn from_report(report: &'a ConsumerGroupReport, guard: Option<&Guard>) -> Self {
         let warning = |(space, bytes, max, then): QuotaUsage| {
             let expired = match space {
                 "offsets" => report.expired_offset_bytes as u64,
@@ -93,7 +100,7 @@ impl<'a> ConsumerGroupsSection<'a> {
         };
         Self {
             count: report.offsets.iter().count(),
-            shown: most_recently_active_groups(report),
+            shown: most_recently_active_groups(report, guard),
             warnings: quota_usages(report)
                 .into_iter()
                 .filter_map(warning)
@@ -102,7 +109,11 @@ impl<'a> ConsumerGroupsSection<'a> {
     }
 }
 
-pub(super) fn write_group_metrics(page: &mut Exposition, report: &ConsumerGroupReport) {
+pub(super) fn write_group_metrics(
+    page: &mut Exposition,
+    report: &ConsumerGroupReport,
+    guard: Option<&Guard>,
+) {
     let help = "Consumer groups with a committed offset.";
     page.write_single_metric(
         "quorate_groups",
@@ -114,7 +125,7 @@ pub(super) fn write_group_metrics(page: &mut Exposition, report: &ConsumerGroupR
     let help =
         "Consumer group lag on the leader: the latest offset minus the group's committed offset.";
     page.begin_family(name, MetricType::Gauge, help);
-    let groups = most_recently_active_groups(report);
+    let groups = most_recently_active_groups(report, guard);
     for group in &groups {
         page.write_sample(name, &[("group", group.name)], group.lag);
     }

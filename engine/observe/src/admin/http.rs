@@ -2,6 +2,7 @@
 //! ignores request bodies.
 
 use std::fmt::Write as _;
+use std::net::IpAddr;
 
 /// The maximum combined size of the request line and the headers.
 pub(super) const REQUEST_HEAD_BYTES_MAX: usize = 8 * 1024;
@@ -28,9 +29,44 @@ pub(super) struct Request {
     /// The raw query string, which is empty if there is none.
     pub query: String,
     pub is_head: bool,
+    /// The host in the `Host` header without its port, if the request seems to be from a browser.
+    browser_host: Option<String>,
+}
+
+/// Returns whether a header is one that browsers send, and that scrapers and probes do not. A page
+/// can change the value of `Accept-Language`, but cannot remove it.
+fn is_from_browser(header: &httparse::Header<'_>) -> bool {
+    let is_named = |name: &&str| header.name.eq_ignore_ascii_case(name);
+    ["accept-language", "origin", "referer", "sec-fetch-site"]
+        .iter()
+        .any(is_named)
+        || is_named(&"user-agent") && header.value.starts_with(b"Mozilla/")
+}
+
+fn browser_host(headers: &[httparse::Header<'_>]) -> Option<String> {
+    let host = (headers.iter()).find(|header| header.name.eq_ignore_ascii_case("host"));
+    let host = host.filter(|_| headers.iter().any(is_from_browser))?;
+    let host = String::from_utf8_lossy(host.value).to_lowercase();
+    let name = match host.strip_prefix('[') {
+        Some(bracketed) => bracketed.split(']').next(),
+        None => host.split(':').next(),
+    };
+    name.map(|name| name.trim_end_matches('.').to_owned())
 }
 
 impl Request {
+    /// Returns whether a browser has sent the request to a name that is not one of `own_names`.
+    ///
+    /// The owner of that name may have pointed it at this node (DNS rebinding), so that the browser
+    /// would show the response to the owner's page.
+    pub(super) fn may_come_from_foreign_page(&self, own_names: &[String]) -> bool {
+        self.browser_host.as_deref().is_some_and(|host| {
+            let is_own = |name: &String| name.trim_end_matches('.').eq_ignore_ascii_case(host);
+            let is_local = host == "localhost" || host.ends_with(".localhost");
+            !is_local && host.parse::<IpAddr>().is_err() && !own_names.iter().any(is_own)
+        })
+    }
+
     /// Returns whether the query string has a parameter called `name`.
     pub(super) fn has_query_param(&self, name: &str) -> bool {
         self.query_param(name).is_some()
@@ -106,6 +142,7 @@ fn reason_phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",
         400 => "Bad Request",
+        403 => "Forbidden",
         404 => "Not Found",
         405 => "Method Not Allowed",
         431 => "Request Header Fields Too Large",
@@ -133,6 +170,7 @@ pub(super) fn parse(bytes: &[u8]) -> ParseOutcome {
                     path: path.to_owned(),
                     query: query.to_owned(),
                     is_head: method == "HEAD",
+                    browser_host: browser_host(request.headers),
                 })
             }
             (Some("GET" | "HEAD"), _) => refused(400, "the target of the request is not a path\n"),
@@ -166,6 +204,40 @@ mod tests {
         assert!(request.has_query_param("verbose") && !request.has_query_param("verb"));
         assert_eq!(request.query_param("after"), Some("17"));
         assert_eq!(request.query_param("none"), None);
+    }
+
+    #[test]
+    fn only_a_browser_with_a_foreign_host_name_is_suspect() {
+        let is_suspect = |host: &str, header: &str| {
+            let text = format!("GET / HTTP/1.1\r\nHost: {host}\r\n{header}\r\n\r\n");
+            let ParseOutcome::Get(request) = parse(text.as_bytes()) else {
+                panic!("not a request")
+            };
+            request.may_come_from_foreign_page(&["one.example".to_owned()])
+        };
+        for header in [
+            "Accept-Language:",
+            "User-Agent: Mozilla/5.0",
+            "Sec-Fetch-Site: none",
+        ] {
+            for host in [
+                "page.test:9644",
+                "localhost.page.test",
+                "127.0.0.1.page.test",
+            ] {
+                assert!(is_suspect(host, header), "{host} {header}");
+                assert!(!is_suspect(host, "User-Agent: Prometheus/3.5"), "{host}");
+            }
+            for host in [
+                "localhost",
+                "10.0.0.1:9644",
+                "[::1]:9644",
+                "[::1]",
+                "One.Example.:80",
+            ] {
+                assert!(!is_suspect(host, header), "{host} {header}");
+            }
+        }
     }
 
     #[test]

@@ -70,7 +70,8 @@ impl ScrapeInputs<'_> {
             write_snapshot_failures(&mut page, self.snapshot_failures);
             write_replica_metrics(&mut page, status);
             super::quorum_metrics::write_quorum_metrics(&mut page, status, self.status_details);
-            write_group_metrics(&mut page, self.consumer_groups);
+            let guard = self.admin_state.guard.as_deref();
+            write_group_metrics(&mut page, self.consumer_groups, guard);
             write_key_index_metrics(&mut page, self.key_index.unwrap_or_default());
             super::machine::write_state_machine_metrics(
                 &mut page,

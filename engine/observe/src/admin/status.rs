@@ -286,6 +286,7 @@ mod tests {
             started_ms: 5,
             topic: "t".into(),
             log_dir: "/none".into(),
+            host_names: Vec::new(),
             client_loops: 0,
         }
     }

@@ -12,7 +12,8 @@ use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{Refusal, not_leader_refusal, update_features_response};
 use crate::replica::Replica;
 use crate::work::response::Answer;
-use quorate_raft::{Instant, Offset};
+use quorate_raft::{ErrorCode, Instant, Offset};
+use quorate_security::change::RESOURCE_TYPE_KEYS;
 use quorate_security::{answer_without_security, is_import_complete};
 use quorate_wire::update_features::{
     ACLS_IN_LOG_FEATURE, AccessImportRequest, UpdateFeaturesRequest,
@@ -96,6 +97,17 @@ pub(super) fn should_handle_via_log(cx: &Context, requester: Requester) -> bool 
         && tables.is_some_and(is_import_complete)
 }
 
+/// Release 0.8.0 would ignore a rule that denies a prefix, and that version keeps it away.
+const KEY_RULES_NEED_VERSION_5: &str = "ACLs for keys need log version 5, so nothing was changed. \
+    Run `quorate quorum upgrade --to 5` first";
+
+fn adds_key_rules(request: &ApiRequest) -> bool {
+    let ApiRequest::CreateAcls(request) = request else {
+        return false;
+    };
+    (request.creations.iter()).any(|rule| rule.resource_type == RESOURCE_TYPE_KEYS)
+}
+
 impl AccessChanges {
     /// Handles a request that changes users or ACL rules.
     pub(super) fn handle_request(
@@ -119,6 +131,16 @@ impl AccessChanges {
                 .access_tables
                 .as_deref()
                 .ok_or_else(not_leader_refusal)?;
+            if adds_key_rules(&request)
+                && !log
+                    .condition_settings
+                    .is_some_and(|it| it.has_log_version_5)
+            {
+                return Err(Refusal::new(
+                    ErrorCode::POLICY_VIOLATION,
+                    KEY_RULES_NEED_VERSION_5,
+                ));
+            }
             let planned = guard.plan_access_change(
                 (tables, cx.replica.raft().log_end_offset()),
                 cx.now.wall_ms,

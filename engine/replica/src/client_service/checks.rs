@@ -85,12 +85,13 @@ impl BatchValidator {
         }
         let mut left = INLINE_DECOMPRESSED_BYTES_MAX.min(rules.bytes_max);
         let mut validation = ValidationResults::new_for_validation();
+        let rights = request.key_rights.clone();
+        let all_rules = (rules, keys, rights.as_deref());
         for batch in rules.batches_to_validate(request) {
             if left == 0 || self.inline_bytes >= ITERATION_DECOMPRESSED_BYTES_MAX {
                 return None;
             }
-            let checked =
-                validation.validate_batch((rules, keys), batch, left, &mut self.decompressor);
+            let checked = validation.validate_batch(all_rules, batch, left, &mut self.decompressor);
             // A malformed batch may have used all that it was allowed.
             let cost = checked
                 .as_ref()

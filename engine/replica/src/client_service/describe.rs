@@ -514,7 +514,6 @@ impl Broker {
                     .map_or(0, Guard::access_control_flags),
             },
             node_id: self.identity.node_id,
-            observers_known_in_ms: replica.raft().ms_until_observers_known(now.instant) as i64,
             history_id: replica.raft().history_id().id as i64,
             is_restored: replica.raft().history_id().restore_origin_id != 0,
             restore_origin_id: replica.raft().history_id().restore_origin_id.cast_signed(),

@@ -9,9 +9,11 @@ use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester};
 use crate::key_index::batch_keys::KeyHash;
 use crate::replica::{CommittedRead, KeyState, ReadId, Replica};
+use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
+use crate::work::confined::value_at_offset;
 use crate::work::response::Answer;
 use bytes::Bytes;
-use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Codec, ConditionSupport, keyed_records};
+use quorate_format::{BatchHeader, Codec, ConditionSupport, Decompressor};
 use quorate_net::connection_set::AnswerRoom;
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset, Role};
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
@@ -33,6 +35,9 @@ const LOW_MEMORY_VALUE_BYTES_MAX: usize = 4 << 10;
 /// keys in a large batch would stall the loop.
 const SEARCHED_RECORDS_PER_ITERATION: i64 = 1 << 19;
 
+/// The most compressed batches that wait for a worker thread, which bounds their memory.
+const VALUE_JOBS_MAX: usize = 16;
+
 #[derive(Clone, Copy)]
 struct KeyRead {
     requester: Requester,
@@ -48,6 +53,11 @@ pub(super) struct KeyReads {
     /// Reads that are waiting for the key index, a commit, a free disk read slot or their turn.
     queued_reads: VecDeque<KeyRead>,
     disk_reads_in_flight: HashMap<ReadId, KeyRead>,
+    /// The reads whose value a worker thread takes out of a compressed batch. A job keeps its place
+    /// until it ends, even if its client has disconnected.
+    value_jobs: HashMap<BatchJobId, Option<KeyRead>>,
+    ready_jobs: VecDeque<BatchCheck>,
+    next_job_id: u64,
     retry_at: Instant,
     /// The number of records that this iteration has searched.
     searched_records: i64,
@@ -55,17 +65,21 @@ pub(super) struct KeyReads {
 
 impl PendingRequests for KeyReads {
     fn needs_polling(&self) -> bool {
-        !self.queued_reads.is_empty()
+        !self.queued_reads.is_empty() || !self.ready_jobs.is_empty()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.queued_reads.retain(|read| !is_gone(read.requester));
         self.disk_reads_in_flight
             .retain(|_, read| !is_gone(read.requester));
+        for read in self.value_jobs.values_mut() {
+            read.take_if(|read| is_gone(read.requester));
+        }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!self.queued_reads.is_empty()).then_some(self.retry_at)
+        let has_job = (!self.ready_jobs.is_empty()).then_some(Instant(0));
+        has_job.or((!self.queued_reads.is_empty()).then_some(self.retry_at))
     }
 
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
@@ -151,14 +165,40 @@ impl KeyReads {
                 ..read
             });
         }
-        let response = match batch {
-            Ok(batch) => self.response_with_value(cx.replica, room, state, &batch),
-            Err(ErrorCode::CORRUPT_MESSAGE) => {
-                error_response(ErrorCode::CORRUPT_MESSAGE, UNREADABLE_RECORD_MESSAGE)
+        match batch {
+            Ok(batch) => {
+                let waiting = self.respond_from_batch(cx, room, read, &batch);
+                self.queued_reads.extend(waiting);
             }
-            Err(_) => error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE),
-        };
-        cx.respond(read.requester, response);
+            Err(error) => {
+                let error = match error {
+                    ErrorCode::CORRUPT_MESSAGE => error,
+                    _ => ErrorCode::KAFKA_STORAGE_ERROR,
+                };
+                cx.respond(
+                    read.requester,
+                    error_response(error, UNREADABLE_RECORD_MESSAGE),
+                );
+            }
+        }
+        self.on_tick(cx, room);
+    }
+
+    /// Returns the next job for a worker thread.
+    pub(super) fn next_value_job(&mut self) -> Option<BatchCheck> {
+        self.ready_jobs.pop_front()
+    }
+
+    pub(super) fn on_value_job_done(
+        &mut self,
+        cx: &mut Context,
+        room: &mut AnswerRoom,
+        id: BatchJobId,
+        value: Option<Bytes>,
+    ) {
+        if let Some(read) = self.value_jobs.remove(&id).flatten() {
+            respond_with_value(cx, room, read, value, false);
+        }
         self.on_tick(cx, room);
     }
 
@@ -190,14 +230,13 @@ impl KeyReads {
                 },
             ) => Some(response_without_value(cx.replica, state)),
             Some(_) if self.searched_records >= SEARCHED_RECORDS_PER_ITERATION => None,
-            Some(
-                state @ KeyState {
-                    latest_record_offset: Some(offset),
-                    ..
-                },
-            ) => match cx.replica.read_batch_at_offset(offset) {
+            Some(KeyState {
+                latest_record_offset: Some(offset),
+                ..
+            }) => match cx.replica.read_batch_at_offset(offset) {
                 CommittedRead::Records(batches) => {
-                    Some(self.response_with_value(cx.replica, room, state, &batches[0]))
+                    read = self.respond_from_batch(cx, room, read, &batches[0])?;
+                    None
                 }
                 CommittedRead::Pending(id) => {
                     self.disk_reads_in_flight.insert(id, read);
@@ -220,42 +259,72 @@ impl KeyReads {
         None
     }
 
-    /// Builds a GetKey response with the value from `batch`. A compressed batch is sent whole, so
-    /// that the client decompresses it instead of the event loop.
-    fn response_with_value(
+    /// Responds with the value in `batch`. Returns the read if it must wait for a worker thread.
+    ///
+    /// The event loop decompresses nothing. A compressed batch is sent whole, unless the client has
+    /// no right to its other records.
+    fn respond_from_batch(
         &mut self,
-        replica: &Replica,
+        cx: &mut Context,
         room: &mut AnswerRoom,
-        state: KeyState,
+        read: KeyRead,
         batch: &Bytes,
-    ) -> GetKeyResponse {
-        let value = BatchHeader::parse(batch).ok().and_then(|header| {
-            if header.codec() != Codec::None {
-                return Some((&batch[..header.size], true));
-            }
-            self.searched_records += state.latest_record_offset?.0 - header.base_offset.0;
-            let records = keyed_records(&header, &batch[BATCH_HEADER_BYTES..header.size]);
-            let record = records
-                .map_while(Result::ok)
-                .find(|one| Some(one.offset) == state.latest_record_offset)?;
-            Some((record.value()?, false))
-        });
-        let Some((value, is_batch)) = value else {
-            return error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE);
+    ) -> Option<KeyRead> {
+        let offset = read.key_state.and_then(|state| state.latest_record_offset);
+        let offset = offset.expect("only a known offset is read");
+        let Ok(header) = BatchHeader::parse(batch) else {
+            respond_with_value(cx, room, read, None, false);
+            return None;
         };
-        if room.last == 0 || room.plenty == 0 && value.len() > LOW_MEMORY_VALUE_BYTES_MAX {
-            let text = "the leader's memory for responses is full. Try again";
-            return error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text);
+        if header.codec() == Codec::None {
+            self.searched_records += offset.0 - header.base_offset.0;
+            let value = value_at_offset(batch, offset, &mut Decompressor::new());
+            respond_with_value(cx, room, read, value, false);
+        } else if !read.requester.origin.slot.access().is_confined_reader {
+            let whole = Bytes::copy_from_slice(&batch[..header.size]);
+            respond_with_value(cx, room, read, Some(whole), true);
+        } else if self.value_jobs.len() < VALUE_JOBS_MAX {
+            let id = BatchJobId(self.next_job_id);
+            self.next_job_id += 1;
+            let kind = BatchJobKind::Value(batch.clone(), offset);
+            self.ready_jobs.push_back(BatchCheck { id, kind });
+            self.value_jobs.insert(id, Some(read));
+        } else {
+            // Compaction may remove the record meanwhile, so the key is looked up again.
+            self.retry_at = cx.now.instant.plus_ms(RETRY_INTERVAL_MS);
+            let key_state = None;
+            return Some(KeyRead { key_state, ..read });
         }
-        room.take(value.len());
-        // Copy the value, so that it does not keep a large batch in memory.
-        let value = Some(Bytes::copy_from_slice(value));
-        GetKeyResponse {
-            value,
-            is_batch,
-            ..response_without_value(replica, state)
-        }
+        None
     }
+}
+
+/// Responds with `value`, which is `None` if its record is unreadable. The value must be a copy, so
+/// that it does not keep a large batch in memory.
+fn respond_with_value(
+    cx: &mut Context,
+    room: &mut AnswerRoom,
+    read: KeyRead,
+    value: Option<Bytes>,
+    is_batch: bool,
+) {
+    let state = read.key_state.expect("the key was looked up");
+    let response = match value.as_ref().map(Bytes::len) {
+        None => error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE),
+        Some(bytes) if room.last == 0 || room.plenty == 0 && bytes > LOW_MEMORY_VALUE_BYTES_MAX => {
+            let text = "the leader's memory for responses is full. Try again";
+            error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text)
+        }
+        Some(bytes) => {
+            room.take(bytes);
+            GetKeyResponse {
+                value,
+                is_batch,
+                ..response_without_value(cx.replica, state)
+            }
+        }
+    };
+    cx.respond(read.requester, response);
 }
 
 const UNREADABLE_RECORD_MESSAGE: &str =

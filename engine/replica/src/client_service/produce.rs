@@ -13,7 +13,10 @@ use crate::replica::{ReadId, Replica};
 use crate::work::batch_check::ValidationResults;
 use crate::work::response::{Answer, Reply};
 use bytes::Bytes;
+use quorate_format::copy_with_mapped_producer_id;
 use quorate_raft::{ErrorCode, Instant, Offset, Raft};
+use quorate_security::confined_producer_id;
+use quorate_wire::key_rights::KeyRights;
 use quorate_wire::produce::ProduceRequest;
 use std::collections::VecDeque;
 
@@ -253,12 +256,16 @@ fn append_batches(
     let broker = cx.broker;
     let origin = append.requester.origin;
     let request_error = request_level_error(broker, cx.replica, request.acks);
+    let key_rights = request.key_rights.as_deref();
     for topic in &mut request.topic_data {
         append.begin_topic(topic);
         for partition in &mut topic.partition_data {
             let index = partition.index;
             let topic_error = broker.topic_error(origin, &topic.name, topic.topic_id, index);
-            let records = partition.records.take().filter(|_| topic_error.is_none());
+            let mut records = partition.records.take().filter(|_| topic_error.is_none());
+            if let (Some(rights), Some(batch)) = (key_rights, &mut records) {
+                confine_producer_id(batch, rights);
+            }
             let identity = records
                 .as_deref()
                 .and_then(BatchIdentity::from_batch_header);
@@ -269,6 +276,7 @@ fn append_batches(
                     records,
                     validation,
                     index_in_request: append.batch_identities.len(),
+                    key_rights,
                 };
                 admission.validate_and_append(cx, batch, identity.as_ref())
             });
@@ -277,6 +285,14 @@ fn append_batches(
                 Err(rejection) => append.add_rejection(cx, index, identity, *rejection),
             }
         }
+    }
+}
+
+/// Moves the producer of `batch` to an id that no other user has.
+#[inline(never)]
+fn confine_producer_id(batch: &mut Bytes, rights: &KeyRights) {
+    if let Some(copy) = copy_with_mapped_producer_id(batch, |id| confined_producer_id(rights, id)) {
+        *batch = copy.into();
     }
 }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use quorate_format::{BatchInfo, Codec, Decompressor, validate_and_detect_conditions};
 use quorate_raft::ErrorCode;
 use quorate_storage::tail::NewBatch;
+use quorate_wire::key_rights::KeyRights;
 
 /// The first Produce version that allows zstd (KIP-110, `ProduceRequest.validateRecords`).
 const ZSTD_SINCE_VERSION: i16 = 7;
@@ -25,6 +26,8 @@ pub(super) struct ProducedBatch<'a> {
     /// The validation results for the request's compressed and large batches.
     pub validation: &'a ValidationResults,
     pub index_in_request: usize,
+    /// The rights of a sender who may write only some keys.
+    pub key_rights: Option<&'a KeyRights>,
 }
 
 impl ProducedBatch<'_> {
@@ -76,9 +79,10 @@ impl ProducedBatch<'_> {
         if rules.record_filter.is_some() && cx.replica.state_machine_descriptor().is_none() {
             return Err(self.rejection(ProduceError::NotReady));
         }
-        if rules.has_record_checks() && !is_checked {
+        if (rules.has_record_checks() || self.key_rights.is_some()) && !is_checked {
             let decompressor = &mut Decompressor::new();
-            BatchRejection::from_errors(rules.record_errors(&self.records, decompressor))?;
+            let errors = rules.record_errors(&self.records, self.key_rights, decompressor);
+            BatchRejection::from_errors(errors)?;
         }
         Ok(())
     }

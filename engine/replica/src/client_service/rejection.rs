@@ -4,6 +4,7 @@ use super::context::Requester;
 use super::known_errors::error_for_version;
 use crate::replica::{AppendError, ProduceError};
 use crate::work::batch_check::RECORD_REJECTED_MESSAGE;
+use crate::work::confined::is_denial;
 use quorate_format::{BatchError, FailedCondition};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::ApiKey;
@@ -77,6 +78,9 @@ impl BatchRejection {
                 fault: RECORD_REJECTED_MESSAGE,
                 ..
             } => ErrorCode::POLICY_VIOLATION,
+            BatchError::Record { fault, .. } if is_denial(fault) => {
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            }
             _ => error.error_code(),
         };
         let mut rejection = Self::with_message(code, &error);

@@ -1,12 +1,15 @@
 //! CPU-heavy jobs for worker threads: validating produced batches, hashing keys and filtering
 //! records.
 
+use super::confined::{find_denied_record, value_at_offset};
 use super::prefix_filter::{FilterResult, RecordSelection, filter_by_key_prefix};
 use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX, KEYS_PER_STEP, KeyHasher};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchHeader, CheckedRecords, Codec, Decompressor, for_kraft, with_max_timestamp,
 };
+use quorate_raft::Offset;
+use quorate_wire::key_rights::KeyRights;
 use quorate_wire::produce::ProduceRequest;
 
 /// Decompression budget per request, as a multiple of the per-batch limit. With 2, one oversized
@@ -55,6 +58,8 @@ pub(crate) enum BatchJobKind {
         slice: Vec<Bytes>,
         selection: RecordSelection,
     },
+    /// Extract the value at an offset from a compressed batch.
+    Value(Bytes, Offset),
 }
 
 impl BatchCheck {
@@ -62,7 +67,10 @@ impl BatchCheck {
     /// of appends.
     #[must_use]
     pub fn is_consumer_filter_job(&self) -> bool {
-        matches!(self.kind, BatchJobKind::Filter { .. })
+        matches!(
+            self.kind,
+            BatchJobKind::Filter { .. } | BatchJobKind::Value(..)
+        )
     }
 
     /// Runs the job, which can take a few hundred milliseconds.
@@ -72,10 +80,11 @@ impl BatchCheck {
             BatchJobKind::Request(mut request, rules, keys) => {
                 let mut left = rules.bytes_max.saturating_mul(DECOMPRESSION_BUDGET_BATCHES);
                 let mut validation = ValidationResults::new_for_validation();
+                let rights = request.key_rights.clone();
                 for (place, batch) in rules.batches_to_validate(&mut request) {
                     let allowed = left.min(rules.bytes_max);
                     let checked = validation.validate_batch(
-                        (rules, keys),
+                        (rules, keys, rights.as_deref()),
                         (place, batch),
                         allowed,
                         decompressor,
@@ -92,6 +101,9 @@ impl BatchCheck {
             }
             BatchJobKind::Filter { slice, selection } => {
                 BatchJobResult::Filter(filter_by_key_prefix(&slice, &selection, decompressor))
+            }
+            BatchJobKind::Value(batch, offset) => {
+                BatchJobResult::Value(value_at_offset(&batch, offset, decompressor))
             }
         };
         decompressor.shrink_buffers();
@@ -114,6 +126,7 @@ pub(crate) enum BatchJobResult {
     Request(ProduceRequest, ValidationResults),
     Keys(BatchHeader, Result<BatchKeys, BatchError>),
     Filter(FilterResult),
+    Value(Option<Bytes>),
 }
 
 /// The validation results for the compressed and the large batches of a Produce request.
@@ -140,7 +153,7 @@ impl ValidationResults {
     /// Validates one batch and records the result. Returns the number of bytes decompressed.
     pub(crate) fn validate_batch(
         &mut self,
-        (rules, key_rules): (BatchRules, KeyValidationRules),
+        (rules, key_rules, rights): (BatchRules, KeyValidationRules, Option<&KeyRights>),
         (place, batch): (usize, &mut Bytes),
         bytes_max: u64,
         decompressor: &mut Decompressor,
@@ -166,11 +179,13 @@ impl ValidationResults {
             });
         match &checked {
             Err(fault) => self.batch_errors.push((place, fault.clone())),
-            Ok(_) if key_rules.has_record_checks() => {
+            Ok(_) if key_rules.has_record_checks() || rights.is_some() => {
                 let count_max = RECORD_ERRORS_MAX
                     .saturating_sub(self.batch_errors.len())
                     .max(1);
-                let refused = key_rules.record_errors(batch, decompressor).take(count_max);
+                let refused = key_rules
+                    .record_errors(batch, rights, decompressor)
+                    .take(count_max);
                 self.batch_errors
                     .extend(refused.map(|fault| (place, fault)));
             }
@@ -306,13 +321,18 @@ impl KeyValidationRules {
         self.requires_record_keys || self.record_filter.is_some()
     }
 
-    /// Returns an error for each record that breaks these rules, up to `RECORD_ERRORS_MAX`.
+    /// Returns an error for each record that breaks these rules or exceeds the sender's `rights`,
+    /// up to `RECORD_ERRORS_MAX`.
     pub(crate) fn record_errors<'a>(
         self,
         batch: &'a [u8],
+        rights: Option<&KeyRights>,
         decompressor: &'a mut Decompressor,
-    ) -> impl Iterator<Item = BatchError> {
-        let records = decompressor.records(batch).into_iter().flatten().flatten();
+    ) -> impl Iterator<Item = BatchError> + use<'a> {
+        let denied = rights.and_then(|rights| find_denied_record(batch, rights, decompressor));
+        let is_checked = denied.is_none() && self.has_record_checks();
+        let records = is_checked.then(|| decompressor.records(batch));
+        let records = records.into_iter().flatten().flatten().flatten();
         let faults = (0..).zip(records).filter_map(move |(index, record)| {
             let fault = if self.requires_record_keys && record.key.is_none() {
                 "it has no key, and the log keeps the latest record of each key \
@@ -324,6 +344,6 @@ impl KeyValidationRules {
             };
             Some(BatchError::Record { index, fault })
         });
-        faults.take(RECORD_ERRORS_MAX)
+        denied.into_iter().chain(faults).take(RECORD_ERRORS_MAX)
     }
 }

@@ -24,6 +24,8 @@ pub(crate) struct RecordSelection {
     pub from: Offset,
     pub filter: KeyFilter,
     pub live_values: Option<LiveValues>,
+    /// Whether the reader has no right to the other records, so that none may come along.
+    pub is_confined: bool,
 }
 
 impl RecordSelection {
@@ -101,7 +103,7 @@ pub(crate) struct FilterResult {
     pub records: Bytes,
     /// The offset below which all records have been scanned.
     pub scanned_end_offset: Offset,
-    /// Whether the scan has stopped at a batch whose dead values cannot be taken out.
+    /// Whether the scan has stopped at a batch whose unwanted records cannot be taken out.
     pub has_failed: bool,
 }
 
@@ -157,21 +159,25 @@ pub(crate) fn filter_by_key_prefix(
         } else if let Ok(plain) = decompressor.uncompressed_record_bytes(&header, batch, u64::MAX) {
             copy_matching_records(&header, batch, plain, wanted, &mut records);
             plain_bytes += plain.len();
-            // The whole batch stands in for a copy that would be larger, but it has dead values.
-            if live_values.is_some() && header.codec() != Codec::None && records[start..] == *batch
-            {
+            // The whole batch stands in for a copy that would be larger, but it has other records.
+            let has_dead_values = live_values.is_some() && header.codec() != Codec::None;
+            if (has_dead_values || selection.is_confined) && records[start..] == *batch {
                 records.truncate(start);
                 let Ok(kept) = BatchRecordFilter::default().retain(&header, batch, wanted) else {
                     has_failed = true;
                     break;
                 };
                 records.extend_from_slice(&kept.unwrap_or_default());
-            } else if selection.filter.omits_values
+            }
+            if selection.filter.omits_values
                 && let Some(keys) = copy_without_values(&records[start..])
             {
                 records.truncate(start);
                 records.extend_from_slice(&keys);
             }
+        } else if selection.is_confined {
+            has_failed = true;
+            break;
         } else {
             // Pass the batch on, so that the client reports the error as it would without a filter.
             records.extend_from_slice(batch);

@@ -1,6 +1,7 @@
 //! Repairs the log with the records and snapshots of other voters.
 
 use quorate_net::blocking_client::BlockingClient;
+use quorate_net::connection_set::node_call_client_id;
 use quorate_net::raft_wire::{
     Identity, repair_request, request_to_wire, response_compatibility_stamp, response_from_wire,
     set_request_compatibility_stamp,
@@ -118,7 +119,7 @@ impl<'a> VoterRepairSource<'a> {
     fn send_request(&mut self, mut request: ApiRequest) -> Option<ApiResponse> {
         set_request_compatibility_stamp(&mut request, Some(self.history_stamp?));
         let Endpoint { host, port } = self.endpoints.get(self.current_voter_index)?;
-        let name = "quorate-repair";
+        let name = &node_call_client_id(self.identity.node_id);
         let open = || BlockingClient::connect(host, *port, name, RESPONSE_TIMEOUT, self.security);
         let mut client = self.client.take().or_else(|| open().ok())?;
         let response = client.ask(&request).ok()?;

@@ -307,6 +307,7 @@ impl Node {
                 topic: self.config.topic_name.clone(),
                 log_dir: self.config.topic_dir(),
                 client_loops: self.config.client_loops,
+                host_names: self.config.own_host_names(),
             },
             metrics: Arc::clone(&self.metrics),
             shared: self.admin_state.clone(),

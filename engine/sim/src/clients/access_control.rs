@@ -58,8 +58,7 @@ impl AccessControl {
             users_file: "/dev/null".into(),
             rules_file: Some("/dev/null".into()),
             super_users: vec!["User:node".to_owned()],
-            allows_without_rule: false,
-            takes_plain_peers: false,
+            ..Default::default()
         };
         Self {
             authorizer: Guard::load(settings, Default::default(), None)
@@ -74,7 +73,8 @@ impl AccessControl {
     /// Returns whether the connection layer would still send records to `client`.
     pub(crate) fn may_receive_records(&self, client: usize) -> bool {
         let connection = self.connections[client].as_ref();
-        connection.is_some_and(|connection| !connection.has_lost_read())
+        connection
+            .is_some_and(|connection| connection.revoked_read_error(connection.access()).is_none())
     }
 
     /// Authorizes a request and returns the client's permissions. A denial is `Err(true)` if it

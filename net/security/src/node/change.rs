@@ -4,7 +4,7 @@ use super::unswitched::missing::SecurityFileSet;
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash, ITERATIONS};
 use crate::login::users::{UserChange, user_name};
-use crate::node::rules::{Pattern, Rule, parse_rules};
+use crate::node::rules::{Pattern, Rule, parse_acl_line};
 use quorate_types::ErrorCode;
 use quorate_wire::ApiRequest;
 use quorate_wire::alter_user_scram_credentials::{
@@ -17,6 +17,10 @@ use quorate_wire::right::Operation;
 pub const RESOURCE_TYPE_CLUSTER: i8 = 4;
 /// Kafka's ACL resource type for a topic.
 pub const RESOURCE_TYPE_TOPIC: i8 = 2;
+/// Kafka's ACL resource type for a consumer group.
+pub const RESOURCE_TYPE_GROUP: i8 = 3;
+/// The ACL resource type for the keys with a prefix. A Quorate extension.
+pub const RESOURCE_TYPE_KEYS: i8 = 100;
 /// Kafka's ACL pattern type for an exact name.
 pub const PATTERN_TYPE_LITERAL: i8 = 3;
 /// Kafka's ACL pattern type for a name prefix.
@@ -51,11 +55,29 @@ impl Change {
     }
 }
 
+impl Pattern {
+    /// Returns the resource type, the name and the pattern type in Kafka's protocol.
+    pub(super) fn to_wire(&self) -> (i8, &str, i8) {
+        match self {
+            Self::Cluster => (
+                RESOURCE_TYPE_CLUSTER,
+                CLUSTER_RESOURCE_NAME,
+                PATTERN_TYPE_LITERAL,
+            ),
+            Self::Topic(name) => (RESOURCE_TYPE_TOPIC, name, PATTERN_TYPE_LITERAL),
+            Self::Prefix(prefix) => (RESOURCE_TYPE_TOPIC, prefix, PATTERN_TYPE_PREFIXED),
+            Self::Group(name) => (RESOURCE_TYPE_GROUP, name, PATTERN_TYPE_LITERAL),
+            Self::GroupPrefix(prefix) => (RESOURCE_TYPE_GROUP, prefix, PATTERN_TYPE_PREFIXED),
+            Self::Keys(prefix) => (RESOURCE_TYPE_KEYS, prefix, PATTERN_TYPE_PREFIXED),
+        }
+    }
+}
+
 impl Rule {
     /// Converts an entry of a CreateAcls request into a rule.
     ///
     /// # Errors
-    /// Fails if an ACL file cannot represent the rule.
+    /// Fails if no line of text can represent the rule, or if it is for a group.
     pub fn from_wire(wire: &AclCreation) -> Result<Self, SecurityError> {
         let fault = |what: &str| SecurityError::new(format!("the ACL has an unknown {what}"));
         let name = wire.resource_name.clone();
@@ -74,13 +96,14 @@ impl Rule {
                 (RESOURCE_TYPE_CLUSTER, _) => Pattern::Cluster,
                 (RESOURCE_TYPE_TOPIC, PATTERN_TYPE_LITERAL) => Pattern::Topic(name),
                 (RESOURCE_TYPE_TOPIC, PATTERN_TYPE_PREFIXED) => Pattern::Prefix(name),
+                (RESOURCE_TYPE_KEYS, PATTERN_TYPE_PREFIXED) => Pattern::Keys(name),
                 _ => return Err(fault("resource")),
             },
             host,
             principal: wire.principal.clone(),
         };
-        // The rule must survive a round trip through the file format.
-        let line = parse_rules(&rule.to_string());
+        // The rule must survive a round trip through its text.
+        let line = parse_acl_line(&rule.to_string());
         if line.is_ok_and(|rules| rules == [rule.clone()]) {
             Ok(rule)
         } else {
@@ -91,17 +114,7 @@ impl Rule {
     /// Converts the rule into an entry of a CreateAcls request.
     #[must_use]
     pub fn to_wire(&self) -> AclCreation {
-        let (resource_type, name, pattern_type) = match &self.pattern {
-            Pattern::Cluster => (
-                RESOURCE_TYPE_CLUSTER,
-                CLUSTER_RESOURCE_NAME,
-                PATTERN_TYPE_LITERAL,
-            ),
-            Pattern::Topic(name) => (RESOURCE_TYPE_TOPIC, name.as_str(), PATTERN_TYPE_LITERAL),
-            Pattern::Prefix(prefix) => {
-                (RESOURCE_TYPE_TOPIC, prefix.as_str(), PATTERN_TYPE_PREFIXED)
-            }
-        };
+        let (resource_type, name, pattern_type) = self.pattern.to_wire();
         AclCreation {
             resource_type,
             resource_name: name.to_owned(),
@@ -170,26 +183,12 @@ pub(super) fn parse_scram_upsertion(one: &ScramUpsertion) -> Result<UserChange, 
     Ok(UserChange::Set(name, hash, credential))
 }
 
-/// Returns whether the request was sent by the `quorate user` or `quorate acl` command. Older
-/// releases of these commands are recognized too.
+/// Returns whether the request was sent by the `quorate user` or `quorate acl` command.
 pub(super) fn is_from_cli(request: &ApiRequest) -> bool {
-    targets_only_local_files(request)
-        || match request {
-            ApiRequest::CreateAcls(request) => request.from_command,
-            ApiRequest::DeleteAcls(request) => request.from_command,
-            ApiRequest::AlterUserScramCredentials(request) => request.from_command,
-            _ => false,
-        }
-}
-
-/// Returns whether the request targets only this node's files, as sent by `quorate user` and
-/// `quorate acl`. Other tools expect a request to change the whole cluster.
-#[must_use]
-pub fn targets_only_local_files(request: &ApiRequest) -> bool {
     match request {
-        ApiRequest::CreateAcls(request) => request.for_this_node,
-        ApiRequest::DeleteAcls(request) => request.for_this_node,
-        ApiRequest::AlterUserScramCredentials(request) => request.for_this_node,
+        ApiRequest::CreateAcls(request) => request.from_command,
+        ApiRequest::DeleteAcls(request) => request.from_command,
+        ApiRequest::AlterUserScramCredentials(request) => request.from_command,
         _ => false,
     }
 }
@@ -200,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_rule_that_neither_allows_nor_denies_is_refused() {
-        let mut wire = parse_rules("deny READ topic * bob").unwrap()[0].to_wire();
+        let mut wire = parse_acl_line("deny READ topic * bob").unwrap()[0].to_wire();
         for permission_type in i8::MIN..=i8::MAX {
             wire.permission_type = permission_type;
             let stored = Rule::from_wire(&wire).map(|rule| rule.to_wire());

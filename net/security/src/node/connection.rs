@@ -7,23 +7,26 @@
 //! and the original client.
 //!
 //! The cached permissions are a bit set. Recomputing them from the log's tables reads only the ACLs
-//! that apply to the connection's principal, and needs neither a lock nor an allocation.
+//! that apply to the connection's principal, and needs no lock. It allocates only for a user with
+//! ACLs for key prefixes.
 
 use super::authorizer::missing_permission;
 use super::guard::Gate;
+use super::key_rules;
+use super::logged::keys::UserRights;
 use super::logged::lists::PendingListResponse;
-use super::reloader::PendingFileWrite;
 use crate::login::Login;
 use crate::node::principal::Principal;
-use crate::node::rules::Rights;
 use crate::tls::channel::Channel;
 use crate::{ConnectionAccess, SecurityError};
 use quorate_types::{ErrorCode, Instant, NodeId};
 use quorate_wire::apis::refusals;
+use quorate_wire::key_rights::KeyRights;
 use quorate_wire::list_groups::ListGroupsResponse;
 use quorate_wire::right::{Operation, Resource};
 use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, RequestSender};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// The outcome of authorizing a request.
 #[derive(Debug)]
@@ -34,15 +37,6 @@ pub enum Verdict {
     Answer(Box<ApiResponse>),
     /// Close the connection, and log the reason if there is one.
     HangUp(Option<SecurityError>),
-}
-
-/// A background job that must finish before a [`Verdict::Answer`] is sent.
-pub enum PendingJob {
-    /// A file update. The prepared response is sent only if the write succeeds.
-    Change(PendingFileWrite),
-    /// A job that lists users or ACL rules. If the job is dropped, the client gets the "busy" error
-    /// response that was prepared in advance.
-    List(PendingListResponse),
 }
 
 /// The security state of one connection. The default is plaintext with all requests allowed.
@@ -58,9 +52,11 @@ struct Session {
     listener_security: Gate,
     peer_ip: IpAddr,
     principal: Option<Principal>,
-    permissions: Rights,
-    /// The version number of the node's security state at the time `permissions` was computed.
+    rights: UserRights,
+    /// The version number of the node's security state at the time `rights` was computed.
     security_generation: u64,
+    /// The last such number at which the principal may have lost the right to read some key.
+    reads_narrowed_at: u64,
     /// The peer's node ID, if it has identified itself as a node.
     peer_node_id: Option<NodeId>,
     /// The deadline for reauthentication.
@@ -69,8 +65,8 @@ struct Session {
     /// The log offset at which the authenticated user was created. It is used to detect that the
     /// user has been deleted and recreated.
     user_created_offset: Option<i64>,
-    /// The background job that the latest response is waiting for.
-    pending_job: Option<PendingJob>,
+    /// The listing that the latest response is waiting for.
+    pending_listing: Option<PendingListResponse>,
 }
 
 impl ConnectionSecurity {
@@ -85,13 +81,14 @@ impl ConnectionSecurity {
             listener_security: gate.clone(),
             peer_ip: host,
             principal: None,
-            permissions: Rights::default(),
+            rights: UserRights::default(),
             security_generation: 0,
+            reads_narrowed_at: 0,
             peer_node_id: None,
             reauthenticate_at: None,
             login_count: 0,
             user_created_offset: None,
-            pending_job: None,
+            pending_listing: None,
         };
         let session = Some(Box::new(known));
         Ok((Self { channel, session }, login))
@@ -146,7 +143,11 @@ impl ConnectionSecurity {
             .map_or_else(ConnectionAccess::default, |known| ConnectionAccess {
                 further_listener: known.listener_security.extra_listener_index(),
                 hides_topics: known.is_client()
-                    && !known.permissions.has(Resource::Topic, Operation::Describe),
+                    && !known
+                        .rights
+                        .permissions
+                        .has(Resource::Topic, Operation::Describe),
+                is_confined_reader: known.rights.is_confined_reader(),
                 is_node: known.peer_node_id.is_some() && known.may_act_as_node(),
                 security_generation: u32::try_from(known.security_generation).unwrap_or(u32::MAX),
             })
@@ -171,20 +172,40 @@ impl ConnectionSecurity {
         })
     }
 
-    /// Returns whether this client now lacks the READ permission on the topic. The permission may
-    /// have been revoked while the client's Fetch was waiting.
+    /// Returns the rights against which the leader must check the records of this client, if it may
+    /// write only some keys.
     #[must_use]
-    pub fn has_lost_read(&self) -> bool {
-        self.session.as_ref().is_some_and(|known| {
-            let guard = &known.listener_security.guard;
-            let rights = match &known.principal {
-                Some(principal) if known.security_generation != guard.security_generation() => {
-                    guard.sender_permissions((principal, known.peer_ip), known.user_created_offset)
-                }
-                _ => known.permissions,
-            };
-            known.is_client() && !rights.has(Resource::Topic, Operation::Read)
-        })
+    #[inline]
+    pub fn confined_writer_rights(&self) -> Option<Arc<KeyRights>> {
+        let rights = &self.session.as_ref()?.rights;
+        let keys = rights.keys.as_ref()?;
+        (!rights.permissions.has(Resource::Topic, Operation::Write)).then(|| Arc::clone(keys))
+    }
+
+    /// Returns the error that must replace the records of a read that was authorized with `access`,
+    /// if the client's rights have changed while the read was waiting.
+    ///
+    /// A client that may still read some keys gets a retriable error, so that its next attempt is
+    /// authorized anew.
+    #[must_use]
+    pub fn revoked_read_error(&self, access: ConnectionAccess) -> Option<ErrorCode> {
+        let known = self.session.as_ref().filter(|known| known.is_client())?;
+        let guard = &known.listener_security.guard;
+        let newer = (known.principal.as_ref())
+            .filter(|_| known.security_generation != guard.security_generation())
+            .map(|user| guard.sender_rights((user, known.peer_ip), known.user_created_offset));
+        let rights = newer.as_ref().unwrap_or(&known.rights);
+        let is_narrowed = || {
+            known.reads_narrowed_at > access.security_generation.into()
+                || newer.is_some() && !rights.keeps_reads_of(&known.rights)
+        };
+        if rights.permissions.has(Resource::Topic, Operation::Read) {
+            None
+        } else if !rights.may_read_any_key() {
+            Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        } else {
+            is_narrowed().then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+        }
     }
 
     /// Returns `list` without the groups that the client may not describe.
@@ -212,7 +233,14 @@ impl ConnectionSecurity {
         let known = self.session.as_ref()?;
         let guard = &known.listener_security.guard;
         let kind = known.listener_security.listener().kind;
-        if missing_permission(kind, request, guard.settings.node_id, known.permissions).is_some() {
+        if missing_permission(
+            kind,
+            request,
+            guard.settings.node_id,
+            known.rights.permissions,
+        )
+        .is_some()
+        {
             return None;
         }
         let (allowed, denied) =
@@ -253,9 +281,10 @@ impl ConnectionSecurity {
         session.listener_security.guard.client_rejection_notice()
     }
 
-    /// Takes the background job that the last [`Verdict::Answer`] must wait for.
-    pub fn take_pending_job(&mut self) -> Option<PendingJob> {
-        self.session.as_mut()?.pending_job.take()
+    /// Takes the listing of users or ACL rules that the last [`Verdict::Answer`] must wait for. The
+    /// response in that verdict is the error for a listing that gets dropped.
+    pub fn take_pending_listing(&mut self) -> Option<PendingListResponse> {
+        self.session.as_mut()?.pending_listing.take()
     }
 
     /// Counts a failed login on this connection's listener.
@@ -272,14 +301,19 @@ impl ConnectionSecurity {
         }
     }
 
-    /// Returns whether the peer is exempt from SASL because it uses plaintext during a migration to
-    /// TLS.
+    /// Returns whether the peer is exempt from SASL. That holds for a node that uses plaintext
+    /// during a migration to TLS, and for a client whose certificate proves that it has the secret.
     #[must_use]
     pub fn is_excused(&self) -> bool {
-        let known = self.session.as_ref();
-        known.is_some_and(|known| known.listener_security.accepts_plaintext())
-            && self.channel.is_open()
-            && !self.channel.is_encrypted()
+        let Some(known) = self.session.as_ref().filter(|_| self.channel.is_open()) else {
+            return false;
+        };
+        let gate = &known.listener_security;
+        if self.channel.is_encrypted() {
+            gate.guard.settings.secret_file.is_some() && self.channel.peer_certificate().is_some()
+        } else {
+            gate.accepts_plaintext()
+        }
     }
 }
 
@@ -298,6 +332,7 @@ impl Session {
     fn may_act_as_node(&self) -> bool {
         !self.is_client()
             && self
+                .rights
                 .permissions
                 .has(Resource::Cluster, Operation::ClusterAction)
     }
@@ -373,7 +408,7 @@ impl Session {
                     && let Some((response, pending)) =
                         guard.respond_to_access_request((request, version), sender, channel)
                 {
-                    self.pending_job = pending;
+                    self.pending_listing = pending;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
             }
@@ -389,15 +424,24 @@ impl Session {
         let Some(principal) = &self.principal else {
             return matches!(request, ApiRequest::ApiVersions(_));
         };
-        let check = |request: &ApiRequest, kind, sender: (&Principal, IpAddr), rights| {
+        let check = |request: &ApiRequest, kind, sender, rights: &UserRights| {
             let of_group = || {
                 Some((
                     Resource::Topic,
                     guard.missing_group_permission(sender, request)?,
                 ))
             };
+            let stays_within_keys = || {
+                let keys = rights
+                    .keys
+                    .as_ref()
+                    .filter(|_| kind == ListenerKind::Client);
+                keys.is_some_and(|keys| key_rules::allows_request(keys, request))
+            };
             let missing =
-                missing_permission(kind, request, guard.settings.node_id, rights).or_else(of_group);
+                missing_permission(kind, request, guard.settings.node_id, rights.permissions)
+                    .filter(|_| !stays_within_keys())
+                    .or_else(of_group);
             // Every client asks for metadata to find the nodes.
             let is_probe = matches!(request, ApiRequest::Metadata(asked)
                 if asked.topics.as_ref().is_none_or(Vec::is_empty));
@@ -406,7 +450,7 @@ impl Session {
             }
             missing.is_none()
         };
-        if !check(request, kind, (principal, self.peer_ip), self.permissions) {
+        if !check(request, kind, (principal, self.peer_ip), &self.rights) {
             return false;
         }
         let Some(sender) = request
@@ -419,8 +463,8 @@ impl Session {
         let principal = principal_of_sender(sender);
         sender.host.parse().is_ok_and(|host| {
             let since = Some(sender.user_since).filter(|since| *since >= 0);
-            let rights = guard.sender_permissions((&principal, host), since);
-            check(request, ListenerKind::Client, (&principal, host), rights)
+            let rights = guard.sender_rights((&principal, host), since);
+            check(request, ListenerKind::Client, (&principal, host), &rights)
         })
     }
 
@@ -463,12 +507,15 @@ impl Session {
             channel.revalidate_client(side)?;
         }
         if let Some(principal) = &self.principal {
-            self.permissions = guard.authorize_connection(
+            let rights = guard.authorize_connection(
                 self.listener_security.listener(),
                 (principal, self.peer_ip),
                 self.user_created_offset,
             )?;
-            self.security_generation = generation;
+            if !rights.keeps_reads_of(&self.rights) {
+                self.reads_narrowed_at = generation;
+            }
+            (self.rights, self.security_generation) = (rights, generation);
         }
         Ok(())
     }

@@ -16,7 +16,6 @@
 mod addresses;
 mod denials;
 
-use super::change::Change;
 use super::logged::lists;
 use super::logged::marker::read_node_acls_at_migration;
 use super::logged::view::LogAccessView;
@@ -44,7 +43,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// How long the security settings of two nodes may differ before a problem is reported. Brief
@@ -75,9 +73,6 @@ pub(super) struct PeerAndFileStatus {
     file_drift_warning: Option<String>,
 }
 
-/// A queued file change, with the channel that receives the result once the change is in effect.
-pub(super) type QueuedFileChange = (Change, SyncSender<Result<(), SecurityError>>);
-
 /// A node's TLS, authentication and authorization state, shared by all event loops.
 pub struct Guard {
     pub(super) settings: NodeSettings,
@@ -95,7 +90,6 @@ pub struct Guard {
     security_generation: AtomicU64,
     peer_and_file_status: Mutex<PeerAndFileStatus>,
     own_rack: OnceLock<String>,
-    pub(super) file_change_sender: Mutex<Option<SyncSender<QueuedFileChange>>>,
     /// The directory in which the node records which security files it has loaded.
     pub(super) data_dir: Option<PathBuf>,
     pub(super) is_locked_out: AtomicBool,
@@ -128,7 +122,6 @@ impl Guard {
             security_generation: AtomicU64::new(1),
             peer_and_file_status: Mutex::default(),
             own_rack: OnceLock::new(),
-            file_change_sender: Mutex::default(),
             data_dir,
             is_locked_out: AtomicBool::new(false),
             has_unconfirmed_restore: AtomicBool::new(false),
@@ -281,20 +274,6 @@ impl Guard {
             "the certificate of listener {listener} has expired. Replace the file, or the next \
              start fails"
         ))
-    }
-
-    /// Validates `text` as the new contents of the ACL file.
-    pub(super) fn validate_acl_file(&self, text: &str) -> Result<(), SecurityError> {
-        let voter_identities = &self.voter_identities();
-        let log_access_tables = None;
-        (self.loaded_config()).validate_acl_file(
-            &self.settings,
-            text,
-            VoterPermissionInputs {
-                voter_identities,
-                log_access_tables,
-            },
-        )
     }
 
     /// Rejects a credential change that would prevent nodes from authenticating to each other.

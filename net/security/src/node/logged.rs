@@ -17,6 +17,7 @@ pub(super) mod drift;
 pub(super) mod editor;
 pub(super) mod groups;
 mod invariants;
+pub(super) mod keys;
 pub(super) mod lists;
 pub(super) mod local;
 pub(super) mod marker;

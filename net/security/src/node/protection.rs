@@ -55,8 +55,7 @@ impl AccessControlLevel {
     /// Returns the protection that `settings` turn on.
     pub(super) fn from_settings(settings: &NodeSettings) -> Self {
         let has_authentication = |kind| {
-            listeners_of_kind(settings, kind)
-                .any(|listener| !allows_unauthenticated(settings, listener))
+            listeners_of_kind(settings, kind).any(|listener| !settings.admits_anyone(listener))
         };
         Self {
             has_authorizer: settings.rules_file.is_some(),
@@ -314,12 +313,6 @@ fn marker_file_dirs(settings: &NodeSettings, dir: &Path) -> [PathBuf; 2] {
     [dir.to_owned(), dir.join(format!("{}-0", settings.topic))]
 }
 
-/// Returns whether a connection to `listener` can do without a login and a certificate.
-fn allows_unauthenticated(settings: &NodeSettings, listener: &ListenerSettings) -> bool {
-    !settings.requires_authentication(listener)
-        || (settings.takes_plain_peers && listener.kind == ListenerKind::Controller)
-}
-
 /// Returns whether an anonymous connection has rights that no rule has granted.
 fn anonymous_has_implicit_access(settings: &NodeSettings) -> bool {
     settings.rules_file.is_none()
@@ -331,12 +324,12 @@ fn find_unauthenticated_listener(
     settings: &NodeSettings,
     kind: ListenerKind,
 ) -> Option<&ListenerSettings> {
-    listeners_of_kind(settings, kind).find(|listener| allows_unauthenticated(settings, listener))
+    listeners_of_kind(settings, kind).find(|listener| settings.admits_anyone(listener))
 }
 
 fn all_listeners_authenticate(settings: &NodeSettings) -> bool {
     settings
         .listeners
         .iter()
-        .all(|listener| !allows_unauthenticated(settings, listener))
+        .all(|listener| !settings.admits_anyone(listener))
 }

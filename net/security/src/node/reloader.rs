@@ -1,55 +1,26 @@
-//! Reloads changed security files and writes the changes that administrators request.
+//! Reloads changed security files, and renews the certificate of a node with a secret.
 //!
 //! The reloader blocks on file I/O, so it needs its own thread. It polls the files and loads a
-//! change once two consecutive polls agree, to avoid half-written files. Admin changes arrive
-//! through a bounded queue and are acknowledged after they are written and loaded.
+//! change once two consecutive polls agree, to avoid half-written files.
 
-use super::change::Change;
-use super::guard::{Guard, QueuedFileChange};
+use super::guard::Guard;
 use super::logged::drift::DriftDetector;
-use super::rewrite::{apply_change, rewrite_file};
 use super::state::LoadedSecurityConfig;
-use crate::SecurityError;
 use crate::tls::reload::{EXPIRY_WARNING_DAYS, ReloadSchedule};
 use crate::tls::stores::now_s;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The longest time that the reloader thread waits per iteration. This bounds how late it handles
+/// The time that the reloader thread waits per iteration. This bounds how late it handles
 /// SIGHUP or records that a required security file is missing.
-const ITERATION_WAIT_MAX: Duration = Duration::from_millis(200);
+const ITERATION_WAIT: Duration = Duration::from_millis(200);
 
-/// The number of idle iterations between polls of the files.
+/// The number of iterations between polls of the files.
 const ITERATIONS_PER_FILE_POLL: u32 = 10;
 
-/// The capacity of the change queue.
-const QUEUED_CHANGES_MAX: usize = 64;
-
-/// A handle that receives the result of a file change once it is written and in effect.
-pub struct PendingFileWrite(Mutex<Receiver<Result<(), SecurityError>>>);
-
-impl PendingFileWrite {
-    pub(super) fn new(result: Receiver<Result<(), SecurityError>>) -> Self {
-        Self(result.into())
-    }
-
-    /// Returns the result of the write if it has finished.
-    ///
-    /// # Errors
-    /// Fails if the write is still pending or the reloader has stopped.
-    pub fn try_recv(&self) -> Result<Result<(), SecurityError>, TryRecvError> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .try_recv()
-    }
-}
-
-/// Reloads modified security files and writes requested changes to them.
+/// Reloads modified security files.
 pub struct Reloader {
     node_security: Arc<Guard>,
-    file_change_receiver: Receiver<QueuedFileChange>,
     schedule: ReloadSchedule,
     /// The errors of the previous load, kept to avoid logging them repeatedly.
     previous_errors: Vec<String>,
@@ -58,17 +29,11 @@ pub struct Reloader {
 }
 
 impl Reloader {
-    /// Creates a reloader and registers its change queue with `node_security`.
+    /// Creates a reloader for the files of `node_security`.
     #[must_use]
     pub fn new(node_security: Arc<Guard>) -> Self {
-        let (sender, file_change_receiver) = sync_channel(QUEUED_CHANGES_MAX);
-        *node_security
-            .file_change_sender
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(sender);
         Self {
             node_security,
-            file_change_receiver,
             schedule: ReloadSchedule::default(),
             previous_errors: Vec::new(),
             drift_detector: DriftDetector::default(),
@@ -76,29 +41,19 @@ impl Reloader {
         }
     }
 
-    /// Runs one iteration: waits briefly for a requested change, and polls the files when due.
-    /// `must_load` returns `true` to force a reload.
+    /// Runs one iteration: waits briefly, and polls the files when due. `must_load` returns `true`
+    /// to force a reload.
+    #[allow(clippy::disallowed_methods)] // a dedicated thread may sleep
     pub fn turn(&mut self, must_load: impl Fn() -> bool) {
-        match self.file_change_receiver.recv_timeout(ITERATION_WAIT_MAX) {
-            Ok((change, written)) => {
-                let result = self.write_file_change(&change);
-                if let Err(error) = &result {
-                    tracing::error!(%error, "cannot write a change to users or ACLs");
-                }
-                self.reload_files(true);
-                let _ = written.send(result);
-            }
-            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
-                let must_load = must_load();
-                self.idle_iterations += 1;
-                if must_load
-                    || self.idle_iterations == ITERATIONS_PER_FILE_POLL
-                    || self.drift_detector.needs_marker_write(&self.node_security)
-                {
-                    self.idle_iterations = 0;
-                    self.poll_files(must_load);
-                }
-            }
+        std::thread::sleep(ITERATION_WAIT);
+        let must_load = must_load();
+        self.idle_iterations += 1;
+        if must_load
+            || self.idle_iterations == ITERATIONS_PER_FILE_POLL
+            || self.drift_detector.needs_marker_write(&self.node_security)
+        {
+            self.idle_iterations = 0;
+            self.poll_files(must_load);
         }
         if self.node_security.is_locked_out() {
             self.node_security.persist_required_files();
@@ -109,11 +64,9 @@ impl Reloader {
     /// Polls the files, and reloads changed ones once they are stable, since a write may be in
     /// progress.
     fn poll_files(&mut self, must_load: bool) {
-        let has_changed = self
-            .schedule
-            .poll_for_file_changes(&self.node_security.loaded_config().file_snapshot)
-            || must_load;
-        if has_changed || self.schedule.is_retry_due() {
+        let loaded = self.node_security.loaded_config();
+        let has_changed = self.schedule.poll_for_file_changes(&loaded.file_snapshot) || must_load;
+        if has_changed || self.schedule.is_retry_due() || loaded.listeners.needs_renewal(now_s()) {
             self.reload_files(has_changed);
         }
         self.node_security
@@ -154,25 +107,6 @@ impl Reloader {
             false => tracing::info!("in use now: {}", describe_loaded_config(&state)),
         }
         self.previous_errors = faults;
-    }
-
-    fn write_file_change(&self, change: &Change) -> Result<(), SecurityError> {
-        let settings = &self.node_security.settings;
-        let must_exist = change.affects_files(self.node_security.ever_loaded_files());
-        match (change, &settings.rules_file) {
-            (Change::Users(changes), _) => rewrite_file(&settings.users_file, must_exist, |text| {
-                (changes.iter()).try_for_each(|change| {
-                    self.node_security.check_change_keeps_peer_logins(change)
-                })?;
-                apply_change(text, change)
-            }),
-            (Change::Rules(..), Some(path)) => rewrite_file(path, must_exist, |text| {
-                let new = apply_change(text, change)?;
-                self.node_security.validate_acl_file(&new)?;
-                Ok(new)
-            }),
-            (Change::Rules(..), None) => Ok(()),
-        }
     }
 
     fn warn_of_certificate_expiry(&mut self) {

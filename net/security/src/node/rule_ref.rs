@@ -3,10 +3,11 @@
 
 use super::change::{
     CLUSTER_RESOURCE_NAME, PATTERN_TYPE_LITERAL, PATTERN_TYPE_PREFIXED, PERMISSION_TYPE_ALLOW,
-    PERMISSION_TYPE_DENY, RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC,
+    PERMISSION_TYPE_DENY, RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_GROUP, RESOURCE_TYPE_KEYS,
+    RESOURCE_TYPE_TOPIC,
 };
 use super::principal::format_principal;
-use super::rules::{Pattern, Rule, applies_to_host};
+use super::rules::{Rule, applies_to_host};
 use quorate_wire::ApiResponse;
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::{DeleteAclsFilter, DeletedAcl};
@@ -17,9 +18,6 @@ use quorate_wire::right::Operation;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
-
-/// Kafka's ACL resource type for consumer groups. ACL files do not support it.
-pub(super) const RESOURCE_TYPE_GROUP: i8 = 3;
 
 /// The wildcard code in an ACL filter.
 const FILTER_CODE_ANY: i8 = 1;
@@ -39,17 +37,7 @@ pub(super) struct AclRuleRef<'a> {
 
 impl<'a> From<&'a Rule> for AclRuleRef<'a> {
     fn from(rule: &'a Rule) -> Self {
-        let (resource_type, resource_name, pattern_type) = match &rule.pattern {
-            Pattern::Cluster => (
-                RESOURCE_TYPE_CLUSTER,
-                CLUSTER_RESOURCE_NAME,
-                PATTERN_TYPE_LITERAL,
-            ),
-            Pattern::Topic(name) => (RESOURCE_TYPE_TOPIC, name.as_str(), PATTERN_TYPE_LITERAL),
-            Pattern::Prefix(prefix) => {
-                (RESOURCE_TYPE_TOPIC, prefix.as_str(), PATTERN_TYPE_PREFIXED)
-            }
-        };
+        let (resource_type, resource_name, pattern_type) = rule.pattern.to_wire();
         Self {
             principal: &rule.principal,
             resource_type,
@@ -69,10 +57,12 @@ impl fmt::Display for AclRuleRef<'_> {
         let kind = match self.resource_type {
             RESOURCE_TYPE_CLUSTER => "cluster",
             RESOURCE_TYPE_GROUP => "group",
+            RESOURCE_TYPE_KEYS => "keys",
             _ => "topic",
         };
         write!(f, "{word} {} {kind}", self.operation.name())?;
         match (self.pattern_type, self.resource_name) {
+            (_, prefix) if self.resource_type == RESOURCE_TYPE_KEYS => write!(f, ":{prefix}")?,
             (PATTERN_TYPE_PREFIXED, prefix) => write!(f, ":{prefix}*")?,
             (_, name) if name == "*" || self.resource_type == RESOURCE_TYPE_CLUSTER => {}
             (_, name) => write!(f, ":{name}")?,
@@ -90,6 +80,7 @@ impl<'a> AclRuleRef<'a> {
             RESOURCE_TYPE_CLUSTER,
             RESOURCE_TYPE_TOPIC,
             RESOURCE_TYPE_GROUP,
+            RESOURCE_TYPE_KEYS,
         ]
         .contains(&wire.resource_type)
             && [PATTERN_TYPE_LITERAL, PATTERN_TYPE_PREFIXED].contains(&wire.resource_pattern_type)
@@ -115,6 +106,16 @@ impl<'a> AclRuleRef<'a> {
                 PATTERN_TYPE_PREFIXED => name.starts_with(self.resource_name),
                 _ => self.resource_name == "*" || self.resource_name == name,
             }
+    }
+
+    /// Returns the resource that this rule closes to the users whom
+    /// `allow.everyone.if.no.acl.found` would admit.
+    pub(super) fn closed_resource_type(&self) -> Option<i8> {
+        match self.resource_type {
+            RESOURCE_TYPE_GROUP => None,
+            RESOURCE_TYPE_KEYS => Some(RESOURCE_TYPE_TOPIC),
+            other => Some(other),
+        }
     }
 
     pub(super) fn applies_to_host(&self, host: IpAddr) -> bool {
@@ -206,7 +207,11 @@ impl<'a> AclFilter<'a> {
                     && (pattern == PATTERN_TYPE_MATCH || is(pattern, rule.pattern_type))
             }
         };
+        // Java's client rejects a whole response if it has an unknown resource type.
+        let is_hidden =
+            rule.resource_type == RESOURCE_TYPE_KEYS && self.resource_type == FILTER_CODE_ANY;
         is_name
+            && !is_hidden
             && is(self.resource_type, rule.resource_type)
             && self.principal.is_none_or(|name| name == rule.principal)
             && self.host.is_none_or(|host| host == Some(rule.host))

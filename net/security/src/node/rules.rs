@@ -4,6 +4,8 @@
 //! operations, a resource (`cluster`, `topic`, `topic:NAME` or `topic:PREFIX*`), an address or `*`,
 //! and the user. The user is the rest of the line, so the name may contain spaces. A comment begins
 //! with `#`, at the start of a line or after a space.
+//!
+//! The log can also store rules for groups and for keys (`keys:PREFIX`), which a file cannot have.
 
 use crate::SecurityError;
 use crate::node::principal::{Principal, format_principal, parse_principal};
@@ -20,20 +22,49 @@ pub enum Pattern {
     Topic(String),
     /// All topics whose names start with this prefix.
     Prefix(String),
+    /// The consumer group with this name, or any group for `*`.
+    Group(String),
+    /// All consumer groups whose names start with this prefix.
+    GroupPrefix(String),
+    /// All keys that start with this prefix.
+    Keys(String),
 }
 
 impl Pattern {
-    fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Result<Self, String> {
         let (kind, name) = text.split_once(':').unwrap_or((text, "*"));
-        match (kind.to_lowercase().as_str(), name) {
-            ("cluster", "*" | "kafka-cluster") => Some(Self::Cluster),
-            ("topic", "*") => Some(Self::Topic("*".to_owned())),
-            ("topic", "") => None,
-            ("topic", name) => Some(match name.strip_suffix('*') {
-                Some(prefix) => Self::Prefix(prefix.to_owned()),
-                None => Self::Topic(name.to_owned()),
-            }),
-            _ => None,
+        let prefix = name.strip_suffix('*').filter(|_| name != "*");
+        Ok(match (kind.to_lowercase().as_str(), prefix) {
+            ("cluster", _) if ["*", "kafka-cluster"].contains(&name) => Self::Cluster,
+            ("keys", _) => Self::keys(name)?,
+            ("topic", Some(prefix)) => Self::Prefix(prefix.to_owned()),
+            ("topic", None) if !name.is_empty() => Self::Topic(name.to_owned()),
+            ("group", Some(prefix)) => Self::GroupPrefix(prefix.to_owned()),
+            ("group", None) if !name.is_empty() => Self::Group(name.to_owned()),
+            _ => {
+                return Err(format!(
+                    "{text:?} is not cluster, topic, topic:NAME, group:NAME or keys:PREFIX"
+                ));
+            }
+        })
+    }
+
+    /// Returns the pattern for the keys that begin with `prefix`, which may be followed by `*`.
+    ///
+    /// # Errors
+    /// Fails if the prefix is empty, or would not match the keys that it seems to.
+    pub fn keys(prefix: &str) -> Result<Self, String> {
+        let prefix = prefix.strip_suffix('*').unwrap_or(prefix);
+        let is_mistake = |c: char| "*\"'“”‘’".contains(c) || c.is_whitespace() || c.is_control();
+        if prefix.is_empty() {
+            Err("the prefix of the keys is empty. The resource `topic` means all keys".to_owned())
+        } else if prefix.contains(is_mistake) {
+            Err(format!(
+                "the prefix {prefix:?} has a wildcard, a quote, a space or a control character. \
+                 Name the text with which the keys begin, such as workers/"
+            ))
+        } else {
+            Ok(Self::Keys(prefix.to_owned()))
         }
     }
 
@@ -42,6 +73,7 @@ impl Pattern {
             Self::Cluster => resource == Resource::Cluster,
             Self::Topic(name) => resource == Resource::Topic && (name == "*" || name == topic),
             Self::Prefix(prefix) => resource == Resource::Topic && topic.starts_with(prefix),
+            Self::Group(_) | Self::GroupPrefix(_) | Self::Keys(_) => false,
         }
     }
 }
@@ -53,6 +85,10 @@ impl fmt::Display for Pattern {
             Self::Topic(name) if name == "*" => f.write_str("topic"),
             Self::Topic(name) => write!(f, "topic:{name}"),
             Self::Prefix(prefix) => write!(f, "topic:{prefix}*"),
+            Self::Group(name) if name == "*" => f.write_str("group"),
+            Self::Group(name) => write!(f, "group:{name}"),
+            Self::GroupPrefix(prefix) => write!(f, "group:{prefix}*"),
+            Self::Keys(prefix) => write!(f, "keys:{prefix}"),
         }
     }
 }
@@ -84,6 +120,45 @@ impl fmt::Display for Rule {
 }
 
 impl Rule {
+    /// Checks that the rule can apply to some request. Stored rules are exempt from this check.
+    ///
+    /// # Errors
+    /// Fails if the operation does not apply to the resource, or if the address matches no client.
+    pub fn check_has_effect(&self) -> Result<(), SecurityError> {
+        use Operation::*;
+        let operations: &[Operation] = match self.pattern {
+            Pattern::Cluster => &[Describe, DescribeConfigs, Alter, ClusterAction],
+            Pattern::Topic(_) | Pattern::Prefix(_) => {
+                &[Read, Write, Describe, Delete, DescribeConfigs, AlterConfigs]
+            }
+            Pattern::Group(_) | Pattern::GroupPrefix(_) => &[Read, Describe, Delete],
+            Pattern::Keys(_) => &[Read, Write],
+        };
+        // Kafka's tools write these two, so they are in the ACLs that people bring along.
+        let is_from_kafka = matches!(self.operation, Create | IdempotentWrite)
+            && !matches!(self.pattern, Pattern::Keys(_));
+        let why = if self.host.is_some_and(|host| host.is_unspecified()) {
+            "only * stands for all addresses".to_owned()
+        } else if self.operation == All || operations.contains(&self.operation) || is_from_kafka {
+            return Ok(());
+        } else {
+            let names = Vec::from_iter(operations.iter().map(|one| one.name())).join(", ");
+            format!("the operations on this resource are {names} and ALL")
+        };
+        Err(self.no_effect_error(&why))
+    }
+
+    pub(super) fn is_for_other_topic(&self, topic: &str) -> bool {
+        matches!(self.pattern, Pattern::Topic(_) | Pattern::Prefix(_))
+            && !self.pattern.matches_resource(Resource::Topic, topic)
+    }
+
+    pub(super) fn no_effect_error(&self, why: &str) -> SecurityError {
+        SecurityError::new(format!(
+            "the ACL `{self}` has no effect: {why}. Correct or remove it"
+        ))
+    }
+
     pub(super) fn applies_to_client(&self, principal: &Principal, host: IpAddr) -> bool {
         (self.principal == "User:*" || principal.matches_name(&self.principal))
             && applies_to_host(self.host, self.is_deny, host)
@@ -111,8 +186,24 @@ fn split_first_word(text: &str) -> Option<(&str, &str)> {
     Some((&text[..end], text[end..].trim_start()))
 }
 
-/// Parses a line into one rule per operation.
+/// Parses a line of an ACL file into one rule per operation.
 pub(super) fn parse_rule_line(text: &str) -> Result<Vec<Rule>, String> {
+    let rules = parse_acl_line(text)?;
+    match rules[0].pattern {
+        Pattern::Cluster | Pattern::Topic(_) | Pattern::Prefix(_) => Ok(rules),
+        Pattern::Group(_) | Pattern::GroupPrefix(_) | Pattern::Keys(_) => Err(
+            "a file cannot have ACLs for groups or keys. Add them to the running quorum with \
+             `quorate acl add`"
+                .to_owned(),
+        ),
+    }
+}
+
+/// Parses an ACL for any resource into one rule per operation.
+///
+/// # Errors
+/// Says what is wrong with the text.
+pub fn parse_acl_line(text: &str) -> Result<Vec<Rule>, String> {
     let form = || "it is not allow|deny OPERATION RESOURCE HOST User:NAME".to_owned();
     let (permission, rest) = split_first_word(text).ok_or_else(form)?;
     let (operations, rest) = split_first_word(rest).ok_or_else(form)?;
@@ -123,8 +214,7 @@ pub(super) fn parse_rule_line(text: &str) -> Result<Vec<Rule>, String> {
         "deny" => true,
         _ => return Err(form()),
     };
-    let pattern = Pattern::parse(pattern)
-        .ok_or_else(|| format!("{pattern:?} is not cluster, topic or topic:NAME"))?;
+    let pattern = Pattern::parse(pattern)?;
     let host = match host {
         "*" => None,
         host => {
@@ -280,7 +370,7 @@ impl Rules {
         for rule in &self.rules {
             let is_cluster = rule.pattern == Pattern::Cluster;
             let why = match rule.operation {
-                _ if !is_cluster && !covers_log(rule) && (rule.is_deny || is_log_open) => {
+                _ if rule.is_for_other_topic(&self.topic) && (rule.is_deny || is_log_open) => {
                     format!("the topic of this log is {}", self.topic)
                 }
                 _ if !rule.is_deny => continue,
@@ -298,8 +388,7 @@ impl Rules {
                 }
                 _ => continue,
             };
-            let text = format!("the ACL `{rule}` has no effect: {why}. Correct or remove it");
-            return Err(SecurityError::new(text));
+            return Err(rule.no_effect_error(&why));
         }
         Ok(())
     }
@@ -443,6 +532,28 @@ mod tests {
     }
 
     #[test]
+    fn new_rule_needs_an_operation_that_applies_to_its_resource() {
+        let has_effect = |text| parse_acl_line(text).unwrap()[0].check_has_effect().is_ok();
+        for text in [
+            "allow READ cluster * a",
+            "allow CLUSTER_ACTION topic * a",
+            "allow WRITE group:g * a",
+            "deny DELETE keys:a/ * a",
+            "allow READ topic 0.0.0.0 a",
+        ] {
+            assert!(!has_effect(text), "{text}");
+        }
+        for text in [
+            "allow CREATE topic * a",
+            "deny IDEMPOTENT_WRITE cluster * a",
+            "allow ALL keys:a/* * a",
+            "deny DELETE group:g* ::1 a",
+        ] {
+            assert!(has_effect(text), "{text}");
+        }
+    }
+
+    #[test]
     fn invalid_line_is_named_in_the_error() {
         for (text, part) in [
             ("allow READ topic *", "line 1: it is not allow|deny"),
@@ -452,7 +563,14 @@ mod tests {
                 "\"FLY\" is not one of Kafka's operations",
             ),
             ("deny , topic * a", "it is not allow|deny"),
-            ("allow READ group * a", "\"group\" is not cluster"),
+            ("allow READ queue * a", "\"queue\" is not cluster"),
+            ("allow READ group * a", "a file cannot have ACLs for groups"),
+            (
+                "deny READ keys:a/ * a",
+                "a file cannot have ACLs for groups",
+            ),
+            ("deny READ keys:a/*/b * a", "has a wildcard"),
+            ("deny READ keys * a", "is empty"),
             (
                 "allow READ topic here a",
                 "\"here\" is not * or an IP address",

@@ -59,10 +59,10 @@ pub fn with_error(
     }
 }
 
-/// Replaces the records in a Fetch response with authorization errors, for a client that lost READ
-/// while waiting.
+/// Replaces the records in a Fetch response with `error`, for a client whose right to read has
+/// changed while it waited.
 #[must_use]
-pub fn denied_records(response: &FetchResponse) -> ApiResponse {
+pub fn denied_records(response: &FetchResponse, error: ErrorCode) -> ApiResponse {
     let mut denied = response.clone();
     for partition in denied
         .responses
@@ -70,7 +70,8 @@ pub fn denied_records(response: &FetchResponse) -> ApiResponse {
         .flat_map(|topic| &mut topic.partitions)
     {
         if !std::mem::take(&mut partition.records).is_empty() {
-            partition.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+            partition.error_code = error;
+            partition.next_offset = Offset(-1);
             (partition.high_watermark, partition.last_stable_offset) = (Offset(-1), Offset(-1));
             partition.log_start_offset = Offset(-1);
         }

@@ -12,8 +12,6 @@ message! {
         deletions: Vec<ScramDeletion> [0 +];
         /// The credentials to add or replace.
         upsertions: Vec<ScramUpsertion> [0 +];
-        /// Whether the change applies only to the receiving node's files. A Quorate extension.
-        for_this_node: bool [0 +] [tag 10000] [ignorable];
         /// Whether the request comes from the `quorate user` or `quorate acl` command. Only these
         /// commands may change CLUSTER_ACTION rules, or the passwords of nodes and super users. A
         /// Quorate extension.

@@ -9,8 +9,6 @@ message! {
     pub struct DeleteAclsRequest {
         /// The filters that select the rules to remove.
         filters: Vec<DeleteAclsFilter> [0 +];
-        /// Whether the change applies only to the receiving node's files. A Quorate extension.
-        for_this_node: bool [2 +] [tag 10000] [ignorable];
         /// Whether the request comes from the `quorate user` or `quorate acl` command. Only these
         /// commands may change CLUSTER_ACTION rules, or the passwords of nodes and super users. A
         /// Quorate extension.

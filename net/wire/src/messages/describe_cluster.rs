@@ -70,9 +70,7 @@ message! {
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
         /// The ID of the responding node, or -1 if not reported.
         node_id: NodeId [0 +] [default -1] [tag 10003] [ignorable];
-        /// The remaining time in milliseconds during which a new leader's list of observers may be
-        /// incomplete.
-        observers_known_in_ms: i64 [0 +] [tag 10004] [ignorable];
+        // Release 0.8.0 sends the tag 10004, so it cannot get another meaning.
         /// The ID shared by all logs that descend from the same bootstrap, restore or recovery as
         /// the responding node's log. It is 0 if unknown.
         history_id: i64 [0 +] [tag 10005] [ignorable];

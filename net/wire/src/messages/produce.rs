@@ -5,9 +5,11 @@
 use crate::codec::field::{Field, read_length32};
 use crate::codec::message::{message, wire_format_for_version};
 use crate::codec::refusal::RequestRejection;
+use crate::key_rights::KeyRights;
 use crate::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Reader, Uuid};
 use bytes::Bytes;
 use quorate_types::{ErrorCode, Offset};
+use std::sync::Arc;
 
 /// The value of `acks` that marks a Produce request as the carrier of a renewal.
 pub(crate) const RENEWAL_ACKS: i16 = 16_000;
@@ -30,7 +32,7 @@ impl ProduceRequest {
             transactional_id: Field::read(r, layout, at).ok()?,
             acks: Field::read(r, layout, at).ok()?,
             timeout_ms: Field::read(r, layout, at).ok()?,
-            topic_data: Few::new(),
+            ..Self::default()
         };
         one(r)?;
         let mut topic = ProduceTopic::default();
@@ -64,6 +66,9 @@ message! {
         timeout_ms: i32 [0 +];
         /// The batches to append, by topic.
         topic_data: Few<ProduceTopic> [0 +];
+        /// The rights of a sender who may write only some keys. The listener fills it in, and it is
+        /// never encoded.
+        key_rights: Option<Arc<KeyRights>> [32767] [ignorable];
     }
 
     /// A topic to append to.

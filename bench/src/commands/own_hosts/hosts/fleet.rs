@@ -190,7 +190,10 @@ impl ScratchQuorum<'_> {
         self.fleet.retry(host, &Request::Listen(listeners.into()))?;
         host.request(&Request::Listen(Vec::new()))?;
         let id = index as i32 + 1;
-        let arguments = start_arguments(id, &self.servers()[index], &self.peers(), &self.settings);
+        let mut arguments =
+            start_arguments(id, &self.servers()[index], &self.peers(), &self.settings);
+        // The quorum holds only generated records, and is compared with a floor without TLS.
+        arguments.push("--insecure".to_owned());
         let slot = self.port_slot;
         host.request(&Request::StartVoter { slot, arguments })
             .map(drop)

@@ -53,6 +53,12 @@ impl<S: StateMachine> Node<S> {
         }
     }
 
+    /// Limits the controller listener to the voters and the nodes `ids`, or lifts that limit. Tools
+    /// can then only describe the quorum. This node needs to be listed for its own admin calls.
+    pub fn admit_only_nodes(&self, ids: Option<Vec<i32>>) {
+        self.channels().admitted_nodes.set(ids);
+    }
+
     fn channels(&self) -> &NodeChannels {
         &self.inner.lifecycle.channels
     }

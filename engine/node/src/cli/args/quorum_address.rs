@@ -26,8 +26,34 @@ fn invalid_input_error(text: String) -> io::Error {
 #[derive(Debug, Default, Args)]
 pub(in crate::cli) struct Access {
     /// File with TLS and login settings, as Kafka client properties such as security.protocol
+    /// [default: $QUORATE_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
+    /// Secret file of the quorum, which gives all permissions [default: $QUORATE_SECRET_FILE]
+    #[arg(long, value_name = "FILE", conflicts_with = "command_config")]
+    pub secret: Option<PathBuf>,
+}
+
+/// The file from which a command takes its identity.
+pub(in crate::cli) enum Credentials {
+    CommandConfig(PathBuf),
+    Secret(PathBuf),
+}
+
+impl Access {
+    /// Returns the file in a flag, or else in a variable. Of two variables, the one with fewer
+    /// permissions wins.
+    pub(in crate::cli) fn credentials(&self) -> Option<Credentials> {
+        let variable = |name| {
+            env::var_os(name)
+                .filter(|it| !it.is_empty())
+                .map(PathBuf::from)
+        };
+        (self.command_config.clone().map(Credentials::CommandConfig))
+            .or_else(|| self.secret.clone().map(Credentials::Secret))
+            .or_else(|| variable("QUORATE_COMMAND_CONFIG").map(Credentials::CommandConfig))
+            .or_else(|| variable("QUORATE_SECRET_FILE").map(Credentials::Secret))
+    }
 }
 
 /// Where a client finds the log.

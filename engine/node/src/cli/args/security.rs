@@ -1,15 +1,18 @@
 //! The arguments of the commands that manage users, ACL rules and certificates.
 
-use super::{Access, Bootstrap, BootstrapAddresses, StartArgs, parse_addresses};
+use super::{Bootstrap, BootstrapAddresses, StartArgs, parse_addresses};
 use clap::{Args, Subcommand};
-use quorate_security::{Rule, parse_rules, user_name};
+use quorate_security::{Pattern, Rule, parse_acl_line, user_name};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
 pub(in super::super) enum UserCommand {
-    /// Add a user, or change a password. Reads the password as one line from standard input
-    Add(UserArgs),
-    /// Remove a user
+    /// Add a user, or change a password. Without --save, reads the password from standard input
+    Add(AddUserArgs),
+    /// Remove a user. Its ACLs stay
+    #[command(after_help = "\
+Example:
+  quorate user remove alice --bootstrap-server one.example:9092 --secret quorum.secret")]
     Remove(UserArgs),
     /// Print all users with their SASL mechanisms
     #[command(after_help = "\
@@ -22,7 +25,8 @@ impl UserCommand {
     /// Returns the quorum or file that this command operates on.
     pub(in super::super) fn quorum_or_file(&self) -> &Place {
         match self {
-            Self::Add(args) | Self::Remove(args) => &args.place,
+            Self::Add(args) => &args.user.place,
+            Self::Remove(args) => &args.place,
             Self::List(place) => place,
         }
     }
@@ -85,8 +89,9 @@ pub(in super::super) struct CopyArgs {
     /// Overwrite files that differ
     #[arg(long)]
     pub replace: bool,
-    #[command(flatten)]
-    pub access: Access,
+    /// File with the TLS and login settings to use instead of those of the node
+    #[arg(long, value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
 }
 
 /// A running quorum, or one file.
@@ -103,14 +108,31 @@ pub(in super::super) struct Place {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command returns once the change is committed to the log. If the quorum still keeps its users in
-files (see `quorate security switch`), the command updates the file on every node instead. It
-reports the nodes that it could not reach, so that you can repeat it when they are back.
+The command returns once the change is committed. A new user also gets the consumer groups whose
+names begin with its own.
 
 Examples:
-  quorate user add alice --bootstrap-server 127.0.0.1:9092 --command-config admin.properties
-  quorate user add alice --file users.txt < password.txt
-  quorate user remove alice --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
+  quorate user add alice --keys alice/ --save alice --secret quorum.secret
+  quorate user add worker --keys workers/ --read-keys config/ --save worker --secret quorum.secret
+  quorate user add admin --file users.txt < password.txt")]
+pub(in super::super) struct AddUserArgs {
+    #[command(flatten)]
+    pub user: UserArgs,
+    /// Allow the user to read and write the keys with this prefix. May be given several times
+    #[arg(long, value_name = "PREFIX", value_parser = Pattern::keys, conflicts_with = "file")]
+    pub keys: Vec<Pattern>,
+    /// Allow the user to read the keys with this prefix. May be given several times
+    #[arg(long, value_name = "PREFIX", value_parser = Pattern::keys, conflicts_with = "file")]
+    pub read_keys: Vec<Pattern>,
+    /// Allow the user to save backups and archives, which includes changing users and ACLs
+    #[arg(long, conflicts_with = "file")]
+    pub backup: bool,
+    /// Generate the password, and write ready configuration files for clients into this directory
+    #[arg(long, value_name = "DIR", conflicts_with = "file")]
+    pub save: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
 pub(in super::super) struct UserArgs {
     /// Name of the user
     #[arg(value_name = "NAME", value_parser = user_name)]
@@ -124,7 +146,12 @@ pub(in super::super) struct UserArgs {
 pub(in super::super) struct ParsedAclRules(pub Vec<Rule>);
 
 fn parse_acl_rules(text: &str) -> Result<ParsedAclRules, String> {
-    let rules = parse_rules(text).map_err(|error| error.to_string())?;
+    let lines = text.lines().map(str::trim);
+    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let rules = lines
+        .map(parse_acl_line)
+        .collect::<Result<Vec<_>, _>>()?
+        .concat();
     if rules.is_empty() {
         Err("it has no rule".to_owned())
     } else {
@@ -135,16 +162,13 @@ fn parse_acl_rules(text: &str) -> Result<ParsedAclRules, String> {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 An ACL has five parts: allow or deny, a list of operations, a resource, a client address or *, and a
-user. The resource is cluster, topic, or topic:NAME. The operations are Kafka's: READ, WRITE,
-DESCRIBE, ALTER, DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL.
-
-The command returns once the change is committed to the log. If the quorum still keeps its ACLs in
-files (see `quorate security switch`), the command updates the file on every node instead. It
-reports the nodes that it could not reach, so that you can repeat it when they are back.
+user. The resource is cluster, topic, keys:PREFIX, group:NAME or group:PREFIX*. The operations are
+Kafka's: READ, WRITE, DESCRIBE, ALTER, DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and
+ALL. The command returns once the change is committed.
 
 Examples:
-  quorate acl add 'allow READ,WRITE topic * User:alice' --bootstrap-server 127.0.0.1:9092 \\
-      --command-config admin.properties
+  quorate acl add 'allow READ,WRITE keys:orders/ * User:alice' --secret quorum.secret
+  quorate acl add 'allow READ topic * User:audit' --command-config admin.properties
   quorate acl remove 'allow WRITE topic * User:alice' --file acls.txt")]
 pub(in super::super) struct RuleArgs {
     /// The ACLs, each as one quoted argument

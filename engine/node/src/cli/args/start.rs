@@ -15,12 +15,14 @@ node that has lost its disk joins as an observer, and regains its vote once it h
 old address. So the command is safe in a unit file or a container, as long as one listed voter keeps
 its disk. Keep --voters up to date for that reason.
 
+A node that listens beyond loopback needs --secret, certificates of your own, or --insecure.
+
 Other settings (docs/configuration.md) come from --set, environment variables and --config, in that
 order of precedence. For example, QUORATE_LOG_MAX_BYTES sets log.max.bytes.
 
 Examples:
-  quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
-  quorate start --id 4 --dir /data --join a:9093,b:9093,c:9093 --listen d:9092
+  quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --secret quorum.secret
+  quorate start --id 4 --dir /data --join a:9093,b:9093 --listen d:9092 --secret quorum.secret
   quorate start --id 1 --dir /data --voters 1@localhost:9093             (a quorum of one)")]
 pub(in crate::cli) struct StartCommand {
     #[command(flatten)]
@@ -77,6 +79,14 @@ pub(in crate::cli) struct StartArgs {
     #[arg(long, value_name = "NAME")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub topic: Option<String>,
+    /// File from `quorate secret new`, the same on all nodes. It turns on TLS, logins and ACLs
+    /// [env: QUORATE_SECRET_FILE]
+    #[arg(long, value_name = "FILE")]
+    pub secret: Option<PathBuf>,
+    /// Start although anyone on the network can read and change the log. Only for trusted networks
+    /// [env: QUORATE_INSECURE=true]
+    #[arg(long)]
+    pub insecure: bool,
     /// Set a configuration key. May be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
@@ -95,6 +105,8 @@ impl StartArgs {
             || self.listen.is_some()
             || self.listen_peers.is_some()
             || self.topic.is_some()
+            || self.secret.is_some()
+            || self.insecure
             || !self.set.is_empty();
         self.config.as_ref().filter(|_| !has_others)
     }
@@ -112,5 +124,6 @@ impl StartArgs {
         "QUORATE_LISTEN_PEERS",
         "QUORATE_CONFIG",
         "QUORATE_BOOTSTRAP_SERVER",
+        "QUORATE_COMMAND_CONFIG",
     ];
 }

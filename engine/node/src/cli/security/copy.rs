@@ -2,7 +2,6 @@
 
 use crate::cli::CliError;
 use crate::cli::args::{BootstrapAddresses, CopyArgs};
-use crate::cli::connect::client_security;
 use crate::cli::output::print_lines;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
@@ -19,8 +18,8 @@ pub(in crate::cli) fn copy_user_and_acl_files(args: &CopyArgs) -> Result<(), Cli
         None => crate::cli::start::build_config(&args.node).map_err(SecurityError::new)?,
     };
     let settings = &config.security;
-    let own = match args.access.command_config {
-        Some(_) => client_security(),
+    let own = match &args.command_config {
+        Some(path) => ClientSecurity::from_file(path)?,
         None => {
             load_node_client_security(settings).map_err(|error| error.at(config.path.display()))?
         }

@@ -37,7 +37,7 @@ fn with_leader_client<T>(
 }
 
 /// Asks the leader whether users and ACL rules are stored in the log or in files.
-pub(super) fn fetch_access_status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> {
+fn fetch_access_status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> {
     with_leader_client(bootstrap, Duration::ZERO, async |client| {
         Ok(client
             .access_storage_status(access_storage_request())
@@ -136,7 +136,7 @@ pub(in crate::cli) fn migrate_files_to_log(bootstrap: &Bootstrap) -> Result<(), 
     })?;
     if before.is_withheld {
         print_lines(&["check these users. The files may have some that were removed:".to_owned()])?;
-        print_lines(&list_from_any_node(bootstrap, &list_users())?.lines)?;
+        print_lines(&list_from_any_node(bootstrap, &[list_users()])?)?;
     }
     print_lines(&[if is_done {
         "the log has the users and rules already (nothing changed)".to_owned()

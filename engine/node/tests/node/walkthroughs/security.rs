@@ -1,40 +1,40 @@
-//! Runs the procedures that secure a new quorum or a running one, and that operate it afterwards.
+//! Runs the procedures that secure a quorum with a secret, and that operate it afterwards.
 
-use super::existing::configure;
 use super::*;
 
-const SET_UP: &str = "Set up a secured quorum";
+const AS_ALICE: &str = "--command-config alice/client.properties";
 
-/// The path of `/etc/quorate/security.properties` inside a machine's directory.
-const SETTINGS: &str = "etc/security.properties";
-
-/// Returns `config` with `lines` added. They replace existing lines with the same key.
-fn with_lines(config: &str, lines: &str) -> String {
-    let key = |line: &str| line.split('=').next().map(str::to_owned);
-    let new: Vec<_> = lines.lines().map(key).collect();
-    let kept = config.lines().filter(|line| !new.contains(&key(line)));
-    kept.chain(lines.lines())
-        .map(|line| format!("{line}\n"))
-        .collect()
+fn assert_denied(machine: &mut Machine, command: &str) {
+    let printed = machine.run(&format!("! {command} 2>&1"));
+    assert!(printed.contains("AUTHORIZATION_FAILED"), "{printed}");
 }
 
-/// Creates the certificates, the first user and the client settings on `workstation`. Installs the
-/// files of each voter, with `settings` as its `security.properties`.
-fn distribute(workstation: &mut Machine, voters: &mut [Machine], settings: &str) {
-    let [create, _, install, _, admin, _] = steps(SECURITY, SET_UP);
-    workstation.run(&create);
-    workstation.write("admin.properties", &admin);
-    let alice = admin.replace("admin", "alice").replace("ADMIN", "ALICE");
-    workstation.write("alice.properties", &alice);
-    for (id, voter) in (1..).zip(voters) {
-        let certificate = format!("certs/127.0.0.{id}.pem");
-        workstation.send(voter, &["users.txt", "certs/ca.pem", certificate.as_str()]);
-        voter.write("security.properties", settings);
-        voter.run(&install);
+/// Runs the steps that replace the secret. A node restarts after each of them.
+fn replace_secret(workstation: &mut Machine, voters: &mut [Machine], start: &str) {
+    let old = workstation.dir.join("old.secret");
+    fs::copy(workstation.dir.join(SECRET), &old).expect("a copy");
+    let replacement: [_; 3] = steps(SECURITY, "Replace the secret");
+    for (restarted, step) in replacement.iter().enumerate() {
+        workstation.run(step);
+        share_secret(workstation, voters);
+        for voter in &mut *voters {
+            let loads = |voter: &Machine| voter.log().matches("reloaded").count();
+            let before = loads(voter);
+            // Reload the file now instead of within ten seconds.
+            voter.servers[0].signal(Signal::HUP).expect("a server");
+            wait_for("a reload", || (loads(voter) > before).then_some(()));
+        }
+        voters[restarted].restart(start);
+        let all = "one.example:9092,two.example:9092,three.example:9092";
+        workstation.run(&format!(
+            "quorate put alice/step {restarted} --bootstrap-server {all} {AS_ALICE}"
+        ));
     }
+    let printed = workstation.run(&format!("! {GET} --secret old.secret 2>&1"));
+    assert!(printed.contains("certificate"), "{printed}");
 }
 
-/// Saves a backup, and restores it on disks that have no `users.txt`.
+/// Saves a backup as a user, and restores it on new disks.
 fn restore_on_new_disks(workstation: &mut Machine, voters: &mut [Machine]) {
     let [save, restore, review] = steps(BACKUP, "A secured quorum");
     workstation.run(&save);
@@ -48,144 +48,62 @@ fn restore_on_new_disks(workstation: &mut Machine, voters: &mut [Machine]) {
     run_on_all(voters, &restore);
     voters.iter_mut().for_each(Machine::wait_until_ready);
     let printed = workstation.run(&review);
-    assert!(printed.contains("User:alice"), "{printed}");
-}
-
-/// Replaces node 3 with node 4, and removes its machine from `nodes`.
-fn replace_voter(workstation: &mut Machine, nodes: &mut Vec<Machine>, settings: &str) {
-    let [
-        grant,
-        install,
-        join,
-        describe,
-        reassign,
-        super_users,
-        start,
-        revoke,
-    ] = steps(SECURITY, "Add a node to a secured quorum");
-    nodes.remove(2).stop();
-    workstation.run(&grant);
-    let new = &mut nodes[2];
-    workstation.send(new, &["acls.txt", "certs/ca.pem", "certs/127.0.0.4.pem"]);
-    new.write("security.properties", settings);
-    new.run(&install);
-    new.run(&join);
-    workstation.wait_for_observers(&describe, &[4]);
-    workstation.reassign(&reassign, "1,2,4");
-    for node in nodes {
-        node.write(SETTINGS, &with_lines(settings, &super_users));
-        node.restart(&start);
-    }
-    workstation.run_until_done(&revoke);
+    assert!(printed.contains("keys:alice/ * User:alice"), "{printed}");
 }
 
 #[test]
-fn documented_steps_set_up_restore_and_change_a_secured_quorum() -> TestResult {
+fn six_commands_secure_a_quorum_whose_secret_can_be_replaced() -> TestResult {
     let cluster = Arc::new(cluster()?);
-    let mut nodes = machines(&cluster, 5);
-    let mut workstation = nodes.remove(4);
-    let [_, settings, _, start, admin, describe] = steps(SECURITY, SET_UP);
-    distribute(&mut workstation, &mut nodes[..3], &settings);
-    run_on_all(&mut nodes[..3], &start);
-    nodes[..3].iter_mut().for_each(Machine::wait_until_ready);
-    workstation.run(&describe);
+    let mut voters = machines(&cluster, 4);
+    let mut workstation = voters.remove(3);
+    let [create, start, use_it] = steps(SECURITY, "Set up a secured quorum");
+    let count = |code: &str| code.lines().filter(|it| it.starts_with("quorate ")).count();
+    assert_eq!(count(&create) + 3 * count(&start) + count(&use_it), 6);
+    workstation.run(&create);
+    share_secret(&mut workstation, &mut voters);
+    run_on_all(&mut voters, &start);
+    workstation.run(&use_it);
+    assert_denied(&mut workstation, &format!("{GET} {AS_ALICE}"));
 
-    let [add, put, list, remove] = steps(SECURITY, "Change users and ACLs");
-    workstation.run(&add);
-    workstation.run_until_done(&put);
-    let as_alice = describe.trim_end().replace("admin", "alice");
-    let refused = workstation.run(&format!("! {as_alice} 2>&1"));
-    assert!(
-        refused.contains("CLUSTER_AUTHORIZATION_FAILED"),
-        "{refused}"
-    );
-
-    restore_on_new_disks(&mut workstation, &mut nodes[..3]);
-
-    // The rolling restart in `replace_voter` shows that the new certificate works.
-    let [renew, install] = steps(SECURITY, "Renew a certificate");
-    workstation.run(&renew);
-    workstation.send(&nodes[0], &["certs/127.0.0.1.pem"]);
-    nodes[0].run(&install);
-    replace_voter(&mut workstation, &mut nodes, &settings);
-    let read = format!("{GET} --command-config alice.properties");
-    assert_eq!(workstation.run_until_done(&read), "blue");
+    let [grant, remove] = steps(SECURITY, "Give each team its keys");
+    assert!(workstation.run(&grant).contains("User:audit"));
+    let tail = "quorate tail --bootstrap-server one.example:9092";
+    let printed = workstation.run(&format!("{tail} --command-config audit/client.properties"));
+    assert!(printed.contains("blue"), "{printed}");
     workstation.run(&remove);
-    let printed = workstation.run(&list);
-    assert!(!printed.contains("alice"), "{printed}");
 
-    let [client, certify, transfer] = steps(SECURITY, "Move the leader of a secured quorum");
-    workstation.write("admin-cert.properties", &client);
-    workstation.run(&certify);
-    workstation.run_until_done(&transfer);
-
-    let [in_file, in_log] = steps(SECURITY, "Reset a lost administrator password");
-    for node in &mut nodes {
-        node.run(&in_file);
-        // Reload the file now instead of within ten seconds.
-        node.servers[0].signal(Signal::HUP).expect("a server");
-    }
-    workstation.write("admin.properties", &admin.replace("ADMIN", "NEW"));
-    workstation.run_until_done(&in_log);
-    workstation.run_until_done(&describe);
+    replace_secret(&mut workstation, &mut voters, &start);
+    restore_on_new_disks(&mut workstation, &mut voters);
+    let get = GET.replace("color", "alice/color");
+    assert_eq!(workstation.run(&format!("{get} {AS_ALICE}")), "blue");
+    assert_denied(&mut workstation, &format!("{tail} {AS_ALICE}"));
     Ok(())
 }
 
 #[test]
-fn documented_steps_enable_security_on_a_running_quorum() -> TestResult {
+fn documented_steps_give_a_running_quorum_a_secret() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut voters = machines(&cluster, 4);
     let mut workstation = voters.remove(3);
-    set_up(&mut voters);
-    let [
-        peers,
-        start,
-        listeners,
-        final_start,
-        user,
-        acl,
-        authorizer,
-        switch,
-    ] = steps(SECURITY, "Secure a running quorum");
-    distribute(&mut workstation, &mut voters, &peers);
-
-    let append = "quorate append --bootstrap-server one.example";
-    let strict = peers.replace("quorate.plaintext.peers=true\n", "");
-    let logins = with_lines(&strict, &listeners);
-    for (settings, start) in [(&peers, &start), (&strict, &start), (&logins, &final_start)] {
-        for voter in &mut voters {
-            voter.write(SETTINGS, settings);
-            voter.restart(start);
-        }
-        workstation.run(&format!("echo plain | {append}:9092"));
-    }
-    workstation.run_until_done(&user);
-    run_on_all(&mut voters, &acl);
-    let enforced = with_lines(&logins, &authorizer);
+    set_up_open(&mut voters);
+    let [both, add_user, closed] = steps(SECURITY, "Secure a running quorum");
+    let [create, _, _] = steps(SECURITY, "Set up a secured quorum");
+    workstation.run(&create);
+    share_secret(&mut workstation, &mut voters);
+    let plain =
+        "env -u QUORATE_SECRET_FILE quorate put plain yes --bootstrap-server one.example:9092";
     for voter in &mut voters {
-        voter.write(SETTINGS, &enforced);
-        voter.restart(&final_start);
+        voter.restart(&both);
+        workstation.run(plain);
     }
-    let refused = workstation.run(&format!("! echo plain | {append}:9092 2>&1"));
-    assert!(refused.contains("TOPIC_AUTHORIZATION_FAILED"), "{refused}");
-
-    // The users are still in files, so a node can copy a lost file from another.
-    let [config, _, _, _, _] = steps(EXISTING, "Set up a quorum from files");
-    configure(&voters[0], &with_lines(&config, &enforced));
-    let users = |machine: &Machine| machine.dir.join("var/users.txt");
-    fs::remove_file(users(&voters[0]))?;
-    let [copy] = steps(EXISTING, "A missing file, and a new disk");
-    voters[0].run(&copy);
-    assert_eq!(fs::read(users(&voters[0]))?, fs::read(users(&voters[1]))?);
-    voters[0].servers[0].signal(Signal::HUP).expect("a server");
-
-    let [same_switch] = steps(EXISTING, "Switch to the log");
-    assert_eq!(same_switch.replace(":9092", ":9094"), switch);
-    workstation.run_until_done(&switch);
-    let as_alice = "--bootstrap-server one.example:9094 --command-config alice.properties";
-    workstation.run(&format!("echo secured | quorate append {as_alice}"));
-    let read = workstation.run(&format!("quorate tail {as_alice}"));
-    assert_eq!(read.matches("plain").count(), 3, "{read}");
-    assert!(read.contains("secured"), "{read}");
+    workstation.run(&add_user);
+    let as_alice = format!("--bootstrap-server one.example:9094 {AS_ALICE}");
+    for voter in &mut voters {
+        voter.restart(&closed);
+        workstation.run(&format!("quorate put alice/color blue {as_alice}"));
+    }
+    assert_denied(&mut workstation, &format!("quorate get plain {as_alice}"));
+    let get = "quorate get plain --bootstrap-server one.example:9094";
+    assert_eq!(workstation.run(get), "yes");
     Ok(())
 }

@@ -179,6 +179,7 @@ fn select_records(cx: &Context, reader: &ConsumerFetch, slice: &[Bytes]) -> Reco
         from,
         filter: filter.expect("the reader has a filter").clone(),
         live_values,
+        is_confined: reader.requester.origin.slot.access().is_confined_reader,
     }
 }
 

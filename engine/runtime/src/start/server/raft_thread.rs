@@ -81,6 +81,7 @@ impl Node {
             application
                 .peer_http_pages
                 .get_or_init(|| listeners.controllers.http_pages());
+            listeners.controllers.admitted_nodes = application.admitted_nodes.clone();
         }
         let peers = self.start_peers(&identity, introduction);
 

@@ -1,6 +1,7 @@
 //! Admits connections and computes their permissions, from the files or the log. Once users are
 //! stored in the log, the normal path takes no lock.
 
+use super::keys::UserRights;
 use super::tables::AccessTablesView;
 use super::view::{LogAccessView, ReplicatedAccessState};
 use crate::SecurityError;
@@ -97,7 +98,7 @@ impl Guard {
         (self.settings.super_users.iter()).any(|user| principal.matches_name(user))
     }
 
-    /// Returns a connection's permissions, or an error if the connection must be closed.
+    /// Returns a connection's rights, or an error if the connection must be closed.
     ///
     /// `since` is the log offset at which the connection's SASL user was created, as recorded at
     /// login.
@@ -106,7 +107,7 @@ impl Guard {
         listener: &ListenerSettings,
         (principal, host): (&Principal, IpAddr),
         since: Option<i64>,
-    ) -> Result<Rights, SecurityError> {
+    ) -> Result<UserRights, SecurityError> {
         let is_client = listener.kind == ListenerKind::Client;
         let has_login = listener.protocol.has_login();
         if is_client && (self.is_locked_out() || !self.is_migrated_to_log()) {
@@ -118,8 +119,9 @@ impl Guard {
                 principal.name
             )));
         }
-        let rights = self.principal_permissions(principal, host);
-        let is_node = !is_client && rights.has(Resource::Cluster, Operation::ClusterAction);
+        let rights = self.user_rights((principal, host));
+        let is_node =
+            !is_client && (rights.permissions).has(Resource::Cluster, Operation::ClusterAction);
         let is_guarded = has_login || self.settings.rules_file.is_some();
         let is_closed = is_guarded && self.log_access_view.load().may_be_stale;
         match is_closed && !is_node && !self.is_super_user(principal) {
@@ -153,23 +155,26 @@ impl Guard {
                 .is_none()
     }
 
-    /// Returns the current permissions of a client that authenticated earlier, possibly on another
-    /// node.
-    pub(in crate::node) fn sender_permissions(
+    /// Returns the current rights of a client that authenticated earlier, possibly on another node.
+    pub(in crate::node) fn sender_rights(
         &self,
         (principal, host): (&Principal, IpAddr),
         since: Option<i64>,
-    ) -> Rights {
+    ) -> UserRights {
         if self.is_user_deleted(principal, since) {
-            Rights::default()
+            UserRights::default()
         } else {
-            self.principal_permissions(principal, host)
+            self.user_rights((principal, host))
         }
     }
 
-    /// Returns the permissions that the current ACL rules grant to a principal.
-    fn principal_permissions(&self, principal: &Principal, host: IpAddr) -> Rights {
-        let view = self.log_access_view.load();
+    /// Returns the permissions that the ACL rules for the cluster and the topic grant.
+    pub(super) fn principal_permissions(
+        &self,
+        view: &LogAccessView,
+        principal: &Principal,
+        host: IpAddr,
+    ) -> Rights {
         let state = self.loaded_config.load();
         let Some(newest) = &view.latest_snapshot else {
             return self.permissions_from_acl_file(principal, host);

@@ -5,17 +5,18 @@
 //! Kafka. The whole request fails if it exceeds a size limit or would lock out a voter.
 
 use super::editor::AccessTablesEditor;
+use super::groups::grant_own_groups;
 use super::tables::AccessTablesView;
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::UserChange;
 use crate::node::change::{
-    RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC, is_from_cli, parse_scram_deletion,
-    parse_scram_upsertion,
+    RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_GROUP, RESOURCE_TYPE_KEYS, RESOURCE_TYPE_TOPIC,
+    is_from_cli, parse_scram_deletion, parse_scram_upsertion,
 };
 use crate::node::guard::Guard;
 use crate::node::principal::format_principal;
-use crate::node::rule_ref::{AclFilter, AclRuleRef, RESOURCE_TYPE_GROUP};
+use crate::node::rule_ref::{AclFilter, AclRuleRef};
 use crate::node::rules::Rule;
 use crate::node::state::build_validated_rules;
 use quorate_storage::AccessTables;
@@ -239,9 +240,19 @@ impl Guard {
         }
         let line = Rule::from_wire(&stand_in).map_err(|_| {
             invalid_request_error(
-                "the principal must be User:NAME, and a topic name must not contain a space or *",
+                "the principal must be User:NAME, and the name of a topic or a prefix of keys must \
+                 not contain a space or *",
             )
         })?;
+        // Kafka's tools may bring along allow rules that mean something only in Kafka.
+        if is_command && line.is_for_other_topic(&self.settings.topic) {
+            let why = format!("the topic of this log is {}", self.settings.topic);
+            let error = line.no_effect_error(&why);
+            return Err(invalid_request_error(&error.to_string()));
+        }
+        if rule.resource_type == RESOURCE_TYPE_KEYS {
+            (line.check_has_effect()).map_err(with_error_code(ErrorCode::INVALID_REQUEST))?;
+        }
         build_validated_rules(&self.settings, vec![line], is_log_open)
             .map_err(with_error_code(ErrorCode::INVALID_REQUEST))?;
         Ok(rule)
@@ -274,7 +285,10 @@ impl Guard {
                 let in_files = self.possible_file_credentials(editor.tables_view(), name);
                 let is_in_files =
                     !in_files.is_empty() || self.is_node_or_super_user(editor.tables_view(), name);
-                alter_user(editor, &changes, &in_files, end)
+                let is_new = editor.tables_view().user_created_offset(name).is_none()
+                    && matches!(changes[..], [UserChange::Set(..), ..]);
+                let grantee = (is_command && is_new && !is_in_files).then_some(name);
+                alter_user(editor, &changes, &in_files, grantee, end)
                     .map_err(with_error_code(ErrorCode::POLICY_VIOLATION))?;
                 if is_in_files {
                     editor.record_user_change_time(
@@ -362,11 +376,12 @@ impl Guard {
 }
 
 /// Applies all credential changes for one user atomically. Also revokes `in_files`, the user's old
-/// credentials that nodes may still have in their users files.
+/// credentials that nodes may still have in their users files. `new_user` gets its own groups.
 fn alter_user(
     editor: &mut AccessTablesEditor,
     changes: &[UserChange],
     in_files: &[Credential],
+    new_user: Option<&str>,
     end: Offset,
 ) -> Result<(), SecurityError> {
     assert!(
@@ -383,6 +398,8 @@ fn alter_user(
             Ok(())
         }
     });
+    let altered =
+        altered.and_then(|()| new_user.map_or(Ok(()), |name| grant_own_groups(editor, name)));
     if altered.is_err() {
         editor.tables = tables;
         editor.encoded_edits.truncate(length);

@@ -9,8 +9,9 @@ use super::tables::{
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::Users;
+use crate::node::change::RESOURCE_TYPE_GROUP;
 use crate::node::principal::Principal;
-use crate::node::rule_ref::{AclRuleRef, RESOURCE_TYPE_GROUP};
+use crate::node::rule_ref::AclRuleRef;
 use crate::node::rules::Rule;
 use quorate_format::{AccessControlEdit, AccessControlTable};
 use quorate_storage::AccessTables;
@@ -269,6 +270,12 @@ impl AccessTablesEditor {
         }
     }
 
+    /// Makes every user need an ACL for each consumer group.
+    pub(super) fn require_group_acls(&mut self) {
+        let everyone = WILDCARD_PRINCIPAL.as_bytes();
+        self.update_set_membership(GROUP_RESTRICTED_USERS_ROW, everyone, true);
+    }
+
     /// Updates whether the rule's principal is restricted to certain consumer groups, after the
     /// rule was added or removed.
     ///
@@ -327,10 +334,9 @@ impl AccessTablesEditor {
             self.update_set_membership(REVOKED_RULES_ROW, &revoked_rule_key(rule), !is_added);
         }
         self.update_group_restriction(rule, is_added);
-        if rule.resource_type == RESOURCE_TYPE_GROUP {
+        let Some(row) = rule.closed_resource_type().map(resource_type_row_name) else {
             return;
-        }
-        let row = resource_type_row_name(rule.resource_type);
+        };
         // Otherwise the removal of the last rule would give its user all rights.
         if self.allow_if_no_acl_found && !is_added && !rule.is_deny {
             self.update_set_membership(DENY_BY_DEFAULT_ROW, &row, true);

@@ -1,13 +1,64 @@
-//! Checks a request against the rules for consumer groups.
+//! Checks a request against the rules for consumer groups, and grants a new user its own groups.
 
+use super::editor::AccessTablesEditor;
+use super::tables::{GROUP_RESTRICTED_USERS_ROW, WILDCARD_PRINCIPAL};
 use super::view::AccessSnapshot;
+use crate::SecurityError;
 use crate::node::guard::Guard;
 use crate::node::principal::Principal;
+use crate::node::rule_ref::AclRuleRef;
+use crate::node::rules::{Pattern, Rule};
 use quorate_wire::ApiRequest;
-use quorate_wire::right::Operation;
-use std::net::IpAddr;
+use quorate_wire::right::{Operation, Resource};
+use std::net::{IpAddr, Ipv4Addr};
+
+/// Returns the rule of `user` for the groups whose names begin with `prefix`.
+fn own_groups_rule(user: &str, prefix: &str, is_deny: bool) -> Rule {
+    Rule {
+        is_deny,
+        operation: Operation::All,
+        pattern: Pattern::GroupPrefix(prefix.to_owned()),
+        host: None,
+        principal: Principal::from_user_name(user).name,
+    }
+}
+
+/// Grants the new user `name` the groups that begin with that name, if groups need an ACL.
+///
+/// The user `bill` must not get the groups of the user `billing`. So where one user's name begins
+/// with another's, the groups with the longer name are denied to the user with the shorter one.
+pub(super) fn grant_own_groups(
+    editor: &mut AccessTablesEditor,
+    name: &str,
+) -> Result<(), SecurityError> {
+    let tables = editor.tables_view();
+    let everyone = WILDCARD_PRINCIPAL.as_bytes();
+    if name == "*" || !tables.is_set_member(GROUP_RESTRICTED_USERS_ROW, everyone) {
+        return Ok(());
+    }
+    let has_own_groups = |user| tables.has_rule(&(&own_groups_rule(user, user, false)).into());
+    let mut rules = Vec::new();
+    for other in tables.user_names().filter(|other| *other != name) {
+        if other.starts_with(name) {
+            rules.push(own_groups_rule(name, other, true));
+        } else if name.starts_with(other) && has_own_groups(other) {
+            rules.push(own_groups_rule(other, name, true));
+        }
+    }
+    rules.push(own_groups_rule(name, name, false));
+    (rules.iter()).try_for_each(|rule| editor.add_rule(&AclRuleRef::from(rule)))
+}
 
 impl Guard {
+    /// Returns whether a client without a login could learn that `group` exists.
+    #[must_use]
+    pub fn is_group_public(&self, group: &str) -> bool {
+        let anyone = (&Principal::anonymous(), Ipv4Addr::UNSPECIFIED.into());
+        let permissions = self.user_rights(anyone).permissions;
+        permissions.has(Resource::Topic, Operation::Describe)
+            && self.allows_group(anyone, group, Operation::Describe)
+    }
+
     /// Checks the user's permission on each consumer group in the request. Returns the denied
     /// operation, or `None` if all groups are allowed.
     #[inline]

@@ -7,7 +7,7 @@
 //! - All credentials of a user have the same creation offset.
 //! - Every rule decodes, and no active rule is listed as retired.
 //! - A principal with a rule that allows reading a group is restricted to its allowed groups.
-//! - The resources table holds the exact numbers of cluster and topic rules.
+//! - The resources table holds the exact numbers of rules for the cluster, and for topics and keys.
 //!
 //! A production node never runs these checks, because its tables come from records and backups.
 
@@ -16,9 +16,8 @@ use super::tables::{
     revoked_rule_key,
 };
 use crate::login::scram::Hash;
-use crate::node::change::{RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC};
+use crate::node::change::{RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_GROUP, RESOURCE_TYPE_TOPIC};
 use crate::node::guard::Guard;
-use crate::node::rule_ref::RESOURCE_TYPE_GROUP;
 use quorate_format::AccessControlTable;
 use quorate_wire::right::Operation;
 
@@ -102,7 +101,7 @@ impl AccessTablesView<'_> {
         for resource in [RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC] {
             let count = rules
                 .iter()
-                .filter(|it| it.resource_type == resource)
+                .filter(|it| it.closed_resource_type() == Some(resource))
                 .count();
             let bytes = (count as u32).to_be_bytes();
             let row = resource_type_row_name(resource);

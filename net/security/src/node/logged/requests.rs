@@ -7,7 +7,6 @@ use super::tables::{AccessTablesView, OMITTED_FROM_BACKUP_FLAG};
 use super::view::LogAccessView;
 use crate::SecurityError;
 use crate::node::change::is_from_cli;
-use crate::node::connection::PendingJob;
 use crate::node::guard::Guard;
 use crate::node::principal::{ANONYMOUS, Principal};
 use crate::node::rule_ref::describe_acls_response;
@@ -25,6 +24,9 @@ use std::sync::Arc;
 
 const ANONYMOUS_DENIED_MESSAGE: &str = "without an authorizer, a node lists its users only for \
                        clients that authenticate with a certificate or a login";
+
+const NO_AUTHORIZER_MESSAGE: &str = "the ACL would have no effect, because the node has no \
+    authorizer. Set authorizer.class.name. To add ACLs before that, start the node with --insecure";
 
 const LIST_QUEUE_FULL_MESSAGE: &str =
     "too many requests to list users or ACLs are pending on this node. Try again later";
@@ -57,7 +59,7 @@ fn run_on_worker(
     (request, version): (&ApiRequest, i16),
     view: Arc<LogAccessView>,
     make: impl FnOnce(AccessTablesView<'_>) -> ApiResponse + Send + 'static,
-) -> Option<(ApiResponse, Option<PendingJob>)> {
+) -> Option<(ApiResponse, Option<PendingListResponse>)> {
     let busy = with_error(
         request,
         version,
@@ -65,10 +67,7 @@ fn run_on_worker(
         LIST_QUEUE_FULL_MESSAGE,
     )?;
     let work = move || make(view.tables_for_listing().expect("the quorum has switched"));
-    Some((
-        busy,
-        Some(PendingJob::List(PendingListResponse::spawn(version, work))),
-    ))
+    Some((busy, Some(PendingListResponse::spawn(version, work))))
 }
 
 impl Guard {
@@ -80,7 +79,7 @@ impl Guard {
         (request, version): (&ApiRequest, i16),
         sender: &Principal,
         channel: &Channel,
-    ) -> Option<(ApiResponse, Option<PendingJob>)> {
+    ) -> Option<(ApiResponse, Option<PendingListResponse>)> {
         if !request.api().is_user_or_acl_api() {
             return None;
         }
@@ -88,8 +87,7 @@ impl Guard {
         let has_name = sender.name != ANONYMOUS;
         let by_files = || {
             let may_copy = has_name && channel.is_encrypted();
-            let (response, written) = self.respond_from_local_files(request, may_copy)?;
-            Some((response, written.map(PendingJob::Change)))
+            Some((self.respond_from_local_files(request, may_copy)?, None))
         };
         match request {
             ApiRequest::DescribeUserScramCredentials(one) if one.wants_status => {
@@ -133,11 +131,16 @@ impl Guard {
     ) -> Option<ApiResponse> {
         let refuse = |code, text: &str| with_error(request, 0, code, text);
         match request {
-            // `quorate acl` writes rules before the authorizer is on, and says that they wait.
             ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
                 if self.settings.rules_file.is_none() && !is_from_cli(request) =>
             {
                 Some(answer_without_security(request))
+            }
+            // A quorum that is being secured needs its rules before the authorizer is on.
+            ApiRequest::CreateAcls(_)
+                if self.settings.rules_file.is_none() && !self.settings.is_insecure =>
+            {
+                refuse(ErrorCode::INVALID_REQUEST, NO_AUTHORIZER_MESSAGE)
             }
             ApiRequest::AlterUserScramCredentials(one)
                 if is_from_cli(request)
@@ -194,7 +197,7 @@ impl Guard {
         (request, version): (&ApiRequest, i16),
         asked: &DescribeUserScramCredentialsRequest,
         may_copy: bool,
-    ) -> Option<(ApiResponse, Option<PendingJob>)> {
+    ) -> Option<(ApiResponse, Option<PendingListResponse>)> {
         let view = self.log_access_view.load_full();
         let shown = view.tables_for_listing();
         let gives_tables = asked.wants_tables && shown.is_some();

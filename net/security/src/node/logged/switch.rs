@@ -156,6 +156,13 @@ impl SecurityFileImport {
         if let Some(switch_ms) = self.migration_time_ms {
             editor.record_user_change_time("", switch_ms);
         }
+        // The consumers of an existing quorum must keep their groups. One with a secret has none
+        // that log in yet.
+        let is_new = self.migration_time_ms.is_none() || guard.settings.secret_file.is_some();
+        let is_restored = editor.tables_view().has_flag(OMITTED_FROM_BACKUP_FLAG);
+        if is_new && !is_restored && !guard.settings.allows_without_rule {
+            editor.require_group_acls();
+        }
         editor.set_flag(OMITTED_FROM_BACKUP_FLAG, false);
         editor.set_flag(IMPORT_COMPLETE_FLAG, true);
         Ok(editor.encoded_edits)

@@ -11,9 +11,11 @@
 //! | facts | one of the constants below | depends on the row | depends on the row |
 
 use crate::login::scram::{Credential, Hash};
-use crate::node::change::{RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC};
+use crate::node::change::{
+    RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_GROUP, RESOURCE_TYPE_KEYS, RESOURCE_TYPE_TOPIC,
+};
 use crate::node::principal::Principal;
-use crate::node::rule_ref::{AclFilter, AclRuleRef, RESOURCE_TYPE_GROUP};
+use crate::node::rule_ref::{AclFilter, AclRuleRef};
 use crate::node::rules::Rights;
 use quorate_format::AccessControlTable;
 use quorate_storage::{AccessRow, AccessTables};
@@ -300,7 +302,7 @@ impl<'a> AccessTablesView<'a> {
     }
 
     /// Returns the permissions that the rules grant to a principal. As in Kafka, deny overrides
-    /// allow.
+    /// allow. `keys.rs` then takes READ and WRITE from a principal with a denied prefix.
     pub(super) fn permissions(self, principal: &'a Principal, host: IpAddr, topic: &str) -> Rights {
         let mut allowed = Rights::default();
         let mut denied = Rights::default();
@@ -313,6 +315,12 @@ impl<'a> AccessTablesView<'a> {
                     if rule.is_deny || rule.matches_resource(RESOURCE_TYPE_TOPIC, topic) =>
                 {
                     Resource::Topic
+                }
+                // The clients of a user with some keys must be able to find the leader.
+                RESOURCE_TYPE_KEYS if !rule.is_deny => {
+                    let describe = Rights::for_operation(Resource::Topic, Operation::Describe);
+                    allowed = allowed.union(describe);
+                    continue;
                 }
                 _ => continue,
             };

@@ -114,13 +114,6 @@ impl Guard {
         self.peer_and_file_status().lockout_status
     }
 
-    /// Returns the security files that this node has ever loaded.
-    pub(crate) fn ever_loaded_files(&self) -> SecurityFileSet {
-        self.peer_and_file_status()
-            .lockout_tracker
-            .ever_loaded_files
-    }
-
     /// Returns the flags that tell peers which security files have entries and which access
     /// control is configured.
     pub fn reported_files(&self) -> i8 {

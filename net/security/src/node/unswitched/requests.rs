@@ -1,21 +1,22 @@
 //! Serves requests about users and ACL rules from this node's files.
 
-use crate::node::change::targets_only_local_files;
 use crate::node::guard::Guard;
-use crate::node::reloader::PendingFileWrite;
 use crate::node::rule_ref::{AclFilter, AclRuleRef, describe_acls_response};
 use crate::node::unsecured::{NO_SASL_LISTENER_MESSAGE, answer_without_security};
 use crate::node::user_list::describe_users;
 use quorate_types::ErrorCode;
 use quorate_wire::apis::refusals::with_error;
+use quorate_wire::describe_user_scram_credentials::{
+    DescribeUserScramCredentialsResponse, SecurityFiles,
+};
 use quorate_wire::{ApiRequest, ApiResponse};
 
-const USE_ACL_CLI_MESSAGE: &str = "each node has its own ACL file. Use `quorate acl add` and \
-                         `quorate acl remove`, which change the files of all nodes. Kafka's tools \
-                         work after `quorate security switch`";
-const USE_USER_CLI_MESSAGE: &str = "each node has its own user file. Use `quorate user add` and \
-                               `quorate user remove`, which change the files of all nodes. Kafka's \
-                               tools work after `quorate security switch`";
+const CHANGE_NEEDS_LOG_MESSAGE: &str = "this quorum keeps its users and ACLs in the files of \
+    each node. Move them into the log with `quorate security switch`, or change the file on each \
+    node with --file";
+
+const INSECURE_CONNECTION_MESSAGE: &str = "a node sends its user and ACL files only over TLS, and \
+    only to a user with a certificate or a login";
 
 impl Guard {
     /// Responds to a user or ACL request from the local files. `is_private` means that the sender
@@ -24,20 +25,15 @@ impl Guard {
         &self,
         request: &ApiRequest,
         is_private: bool,
-    ) -> Option<(ApiResponse, Option<PendingFileWrite>)> {
+    ) -> Option<ApiResponse> {
         let invalid = |text: &str| with_error(request, 0, ErrorCode::INVALID_REQUEST, text);
-        let is_own = targets_only_local_files(request) && request.original_sender().is_empty();
         let state = self.loaded_config();
-        let response = match request {
+        Some(match request {
             ApiRequest::DescribeAcls(_) | ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
                 if self.settings.rules_file.is_none() =>
             {
                 answer_without_security(request)
             }
-            ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_) if !is_own => {
-                invalid(USE_ACL_CLI_MESSAGE)?
-            }
-            ApiRequest::AlterUserScramCredentials(_) if !is_own => invalid(USE_USER_CLI_MESSAGE)?,
             ApiRequest::DescribeAcls(request) => {
                 let filter = AclFilter::from(request);
                 let rules = state.rules().into_iter().flat_map(|rules| &rules.rules);
@@ -59,8 +55,21 @@ impl Guard {
                     )
                 }
             }
-            _ => return self.handle_security_file_request(request, is_private),
-        };
-        Some((response, None))
+            ApiRequest::DescribeUserScramCredentials(_) if !is_private => {
+                invalid(INSECURE_CONNECTION_MESSAGE)?
+            }
+            ApiRequest::DescribeUserScramCredentials(_) => {
+                if let Err(error) = self.check_security_config_complete() {
+                    return invalid(&error.to_string());
+                }
+                let bytes = |text: &str| text.as_bytes().to_vec().into();
+                let [users, rules] = state.users_and_acl_file_texts().map(|text| text.map(bytes));
+                ApiResponse::from(DescribeUserScramCredentialsResponse {
+                    files: vec![SecurityFiles { users, rules }],
+                    ..Default::default()
+                })
+            }
+            _ => invalid(CHANGE_NEEDS_LOG_MESSAGE)?,
+        })
     }
 }
