@@ -1,5 +1,7 @@
-# Runs three voters in the namespace quorate, without TLS or logins.
-# Before you apply this file, set the image as README.md describes.
+# Runs three voters in the namespace quorate, with TLS, logins and ACLs.
+# README.md shows how to set the image and create the Secret that the pods mount.
+# Do not apply this file to a quorum that has no secret. Keep its manifest, and give its container
+# the variable QUORATE_INSECURE=true.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -83,15 +85,22 @@ spec:
             - --listen-peers=:9093
             - --set=admin.listener=:9644
             - --set=quorum.name=quorate.quorate
+            - --secret=/etc/quorate/secret
           env:
             - name: POD_INDEX
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            # The commands of `kubectl exec` log in with this variable.
+            - {name: QUORATE_SECRET_FILE, value: /etc/quorate/secret}
+            # Clients connect to the Service first, so the certificates must name it too.
+            - name: QUORATE_HOST_NAMES
+              value: quorate,quorate.quorate,quorate.quorate.svc,quorate.quorate.svc.cluster.local
           ports:
             - {name: client, containerPort: 9092}
             - {name: controller, containerPort: 9093}
             - {name: admin, containerPort: 9644}
+          # The admin listener serves plain HTTP, so the probes need no certificate or login.
           startupProbe:
             httpGet: {path: /livez, port: admin}
             periodSeconds: 2
@@ -113,6 +122,13 @@ spec:
               drop: [ALL]
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
+            - {name: secrets, mountPath: /etc/quorate, readOnly: true}
+      volumes:
+        - name: secrets
+          secret:
+            secretName: quorate-secret
+            # This is 0440 in octal. The file belongs to root, and the node reads it through fsGroup.
+            defaultMode: 288
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -16,7 +16,20 @@ replicas: 3
 # The value of --initial-cluster-state. Set it to `existing` when you add members. A restore needs `new`.
 clusterState: new
 
-# The name of a Secret with the certificates. If it is set, all connections need TLS.
+# Runs the voters without a secret, so that any pod can copy the data and change the voters. An
+# upgrade of a release that has neither a secret nor certificates needs this value or a migration.
+insecure: false
+
+# The cluster's secret, which closes the peer port. The client port needs etcd's own logins.
+secret:
+  # A Secret whose key `secret` holds a file from `quorate secret new`. If this is empty, a Job
+  # creates the Secret NAME-secret once. It stays when you uninstall the release.
+  existingName: ""
+  # The step of "Close an open release" in docs/deploy/helm.md: start, or empty.
+  migration: ""
+
+# For your own CA instead of the secret: the name of a Secret with the certificates. If it is set,
+# all connections need TLS.
 secretName: ""
 # The name of a Secret from cert-manager, instead of secretName.
 certificateSecretName: ""
@@ -74,7 +87,7 @@ selectors: auto
 # The Jobs that check an upgrade and then restart the pods. Without them, delete the pods by hand.
 rollout:
   enabled: true
-  # Any image with sh, sed, grep and curl.
+  # Any image with sh, sed, grep, base64 and curl. All hook Jobs use it, and the resources below.
   image: curlimages/curl:8.11.1
   # The pause after a pod is ready. It must exceed the time for which clients cache a pod's address.
   settleSeconds: 35
@@ -84,8 +97,8 @@ rollout:
 # A CronJob that keeps a continuous backup in a bucket or on a volume. See docs/archive.md.
 archive:
   enabled: false
-  # An image from docs/deploy/Dockerfile, which has the command `quorate`.
-  image: quorate:local
+  # The default is the image of the servers.
+  image: ""
   schedule: "* * * * *"
   # The period whose moments can be restored.
   keep: 7d
@@ -99,7 +112,7 @@ archive:
   className: ""
   # A claim to use instead of a new one.
   existingClaim: ""
-  # For a secured release, a Secret with archive.properties and the files that it names.
+  # For a release with its own CA, a Secret with archive.properties and the files that it names.
   secretName: ""
   # More arguments for `quorate archive update`.
   extraArgs: []

@@ -14,7 +14,22 @@ fullnameOverride: ""
 # The number of pods, 3 or 5. To change it, follow "Grow and shrink" in docs/deploy/helm.md.
 replicas: 3
 
-# The name of a Secret with the certificates and the users. If it is set, all connections need TLS.
+# Runs the voters without a secret, so that any pod can copy the data and change the voters. An
+# upgrade of a release that has neither a secret nor certificates needs this value or a migration.
+insecure: false
+
+# The quorum's secret, which gives all connections TLS, logins and ACLs.
+secret:
+  # A Secret whose key `secret` holds a file from `quorate secret new`. If this is empty, a Job
+  # creates the Secret NAME-secret once. It stays when you uninstall the release.
+  existingName: ""
+  # The step of "Close an open release" in docs/deploy/helm.md: start or finish.
+  migration: ""
+
+# More names for the certificates and the admin page, besides those of the pods and the Service.
+hostNames: []
+
+# For your own CA instead of the secret: the name of a Secret with the certificates and the users.
 secretName: ""
 # The name of a Secret from cert-manager, which replaces the certificates in secretName.
 certificateSecretName: ""
@@ -72,7 +87,7 @@ selectors: auto
 # The Jobs that check an upgrade and then restart the pods. Without them, delete the pods by hand.
 rollout:
   enabled: true
-  # Any image with sh, sed, grep and curl.
+  # Any image with sh, sed, grep, base64 and curl. All hook Jobs use it, and the resources below.
   image: curlimages/curl:8.11.1
   # The pause after a pod is ready. It must exceed the time for which clients cache a pod's address.
   settleSeconds: 35
@@ -97,7 +112,8 @@ archive:
   className: ""
   # A claim to use instead of a new one.
   existingClaim: ""
-  # For a secured release, a Secret with archive.properties and the files that it names.
+  # A Secret with archive.properties and the files that it names. A release with its own CA needs
+  # one. With the quorum's secret, a Job creates a login if this is empty.
   secretName: ""
   # More arguments for `quorate archive update`.
   extraArgs: []

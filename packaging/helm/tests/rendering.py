@@ -1,7 +1,12 @@
 #!/usr/bin/python3 -B
-"""Checks what Helm renders from both charts. operations.py checks what a cluster does with it."""
+"""Checks what Helm renders from both charts, and runs their hooks against a fake API server.
 
+operations.py checks what a cluster does with the charts.
+"""
+
+import base64
 import json
+import os
 import shutil
 import subprocess
 import tempfile
@@ -11,12 +16,14 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from fake_api import FakeApi
 
 ROOT = Path(__file__).resolve().parents[3]
 CHARTS = [ROOT / "packaging/helm" / name for name in ("quorate", "quorate-etcd")]
 Objects = dict[tuple[str, str], Any]
 
 ALL_OBJECTS = "{archive: {enabled: true}, monitoring: {podMonitor: true, rules: true}}"
+START = "secret: {migration: start}"
 TIME = "2027-01-31T14:05:00Z"
 BY_NAME = {"app.kubernetes.io/name": "db"}
 EXACT = {**BY_NAME, "quorate/voter-of": "db"}
@@ -69,6 +76,10 @@ def container(objects: Objects, owner: str = "db") -> Any:
     return pods(objects)[owner]["spec"]["containers"][0]
 
 
+def variables(container: Any) -> dict[str, str]:
+    return {one["name"]: one.get("value") for one in container["env"]}
+
+
 def selectors(objects: Objects) -> Iterator[Any]:
     """Yields all selectors except that of the StatefulSet."""
     yield objects["Service", "db"]["spec"]["selector"]
@@ -83,11 +94,11 @@ class Repository(unittest.TestCase):
         subprocess.run([ROOT / "packaging/helm/generate", "--check"], check=True)
 
     def test_plain_manifests_equal_the_chart(self) -> None:
-        for name, values in {"kubernetes.yaml": "", "kubernetes-secured.yaml": "secretName: quorate-files"}.items():
-            # `kubectl apply` has no check that could keep an exact selector away from older pods.
-            common = "{rollout: {enabled: false}, selectors: name}"
-            rendered = render(CHARTS[0], common, values, release="quorate", namespace="quorate")
-            self.assertEqual(parse((ROOT / "docs/deploy" / name).read_text()), rendered, name)
+        # `kubectl apply` has no check that could keep an exact selector away from older pods.
+        values = "{rollout: {enabled: false}, selectors: name}"
+        secret = "secret: {existingName: quorate-secret}"
+        rendered = render(CHARTS[0], values, secret, release="quorate", namespace="quorate")
+        self.assertEqual(parse((ROOT / "docs/deploy/kubernetes.yaml").read_text()), rendered)
 
     def test_both_charts_work_as_dependencies_of_one_chart_and_under_an_alias(self) -> None:
         with tempfile.TemporaryDirectory() as scratch:
@@ -114,6 +125,25 @@ class Repository(unittest.TestCase):
         self.assertEqual(guards("{}"), [f"--peer-cert-allowed-hostname={hosts}"])
         self.assertEqual(guards("extraArgs: [--peer-cert-allowed-cn=a]"), ["--peer-cert-allowed-cn=a"])
 
+    def test_certificates_name_the_service(self) -> None:
+        voter = container(render(CHARTS[0], "hostNames: [db.example]"))
+        names = "db,db.prod,db.prod.svc,db.prod.svc.cluster.local,db.example"
+        self.assertEqual(variables(voter)["QUORATE_HOST_NAMES"], names)
+
+    def test_archiver_gets_a_login_unless_it_needs_the_peer_port(self) -> None:
+        def secrets(objects: Objects) -> str:
+            return json.dumps(pods(objects)["db-archive"]["spec"]["volumes"])
+
+        quorate, etcd = (render(chart, ALL_OBJECTS) for chart in CHARTS)
+        self.assertIn('"db-archive-login"', secrets(quorate))
+        self.assertNotIn("db-secret", secrets(quorate))
+        self.assertIn("--secret=/etc/quorate/secret", container(etcd, "db-archive")["args"])
+        self.assertIn('"db-secret"', secrets(etcd))
+        own = render(CHARTS[0], ALL_OBJECTS, "archive: {secretName: own}")
+        self.assertIn('"own"', secrets(own))
+        for objects in own, etcd, render(CHARTS[0], ALL_OBJECTS, START):
+            self.assertNotIn(("Job", "db-store-login"), objects)
+
     def test_values_that_only_one_server_has(self) -> None:
         quorate, etcd = CHARTS
         for chart, key, flag in (quorate, "beforeOffset", "--before-offset"), (etcd, "revision", "--revision"):
@@ -125,7 +155,9 @@ class Repository(unittest.TestCase):
             (quorate, "certificateSecretName: a", "needs secretName"),
             (etcd, "clusterState: exists", "clusterState"),
             (etcd, "{certificateSecretName: a, secretName: b}", "Clear one"),
-            (etcd, "archive: {enabled: true, image: ''}", "image"),
+            (etcd, "secret: {migration: finish}", "migration"),
+            (etcd, "hostNames: [a]", "hostNames"),
+            (quorate, "hostNames: ['a,b']", "hostNames"),
         ]:
             self.assertRaisesRegex(Refused, reason, render, chart, values)
 
@@ -151,6 +183,12 @@ class QuorateChart(unittest.TestCase):
             "secretname: files": "secretname",
             "image: {tag: 0.7.0}": "image",
             "replicas: 4": "replicas",
+            "insecure: 'false'": "insecure",
+            "secret: {migration: begin}": "migration",
+            "secret: {name: a}": "name",
+            "{insecure: true, secret: {migration: start}}": "Set insecure=false",
+            "{insecure: true, secret: {existingName: a}}": "Set insecure=false",
+            "{secretName: files, secret: {existingName: a}}": "own certificates",
             "antiAffinity: 'false'": "antiAffinity",
             "storage: {size: 10}": "size",
             "storage: {size: 10GB}": "size",
@@ -180,6 +218,7 @@ class QuorateChart(unittest.TestCase):
 
     def test_key_without_a_value_means_none(self) -> None:
         empty = "secretName:\ncertificateSecretName:\npodLabels:\ntolerations:\naffinity:\nrestore:\nextraArgs:"
+        empty += "\ninsecure:\nsecret:"
         self.assertEqual(render(self.chart, ALL_OBJECTS, empty), render(self.chart, ALL_OBJECTS))
 
     def test_text_stays_text(self) -> None:
@@ -246,14 +285,15 @@ class QuorateChart(unittest.TestCase):
         values = {"podLabels": {"team": "a"}, "podAnnotations": {"c": "d"}, "imagePullPolicy": "Never"}
         values |= {"openshift": True, "podSecurityContext": {"fsGroupChangePolicy": "Always"}, "affinity": affinity}
         templates = pods(render(self.chart, ALL_OBJECTS, json.dumps(spec | values)))
-        self.assertEqual(len(templates), 4)
+        self.assertEqual(len(templates), 7 if self.chart == CHARTS[0] else 6)
         context = {"runAsNonRoot": True, "fsGroupChangePolicy": "Always", "seccompProfile": {"type": "RuntimeDefault"}}
         for pod in templates.values():
             self.assertEqual({key: pod["spec"][key] for key in spec}, spec)
             self.assertEqual((pod["metadata"]["labels"]["team"], pod["metadata"]["annotations"]), ("a", {"c": "d"}))
             self.assertEqual(pod["spec"]["securityContext"], context)
             self.assertEqual(pod["spec"]["affinity"]["nodeAffinity"], affinity["nodeAffinity"])
-            self.assertEqual(pod["spec"]["containers"][0]["imagePullPolicy"], "Never")
+            for one in pod["spec"]["containers"] + pod["spec"].get("initContainers", []):
+                self.assertEqual(one["imagePullPolicy"], "Never")
 
     def test_placement_rules_add_to_those_of_the_chart(self) -> None:
         key, rule = "requiredDuringSchedulingIgnoredDuringExecution", {"topologyKey": "rack"}
@@ -286,8 +326,8 @@ class QuorateChart(unittest.TestCase):
         restore = f"restore: {{time: {TIME}, from: 's3://a/original'}}"
         voter = container(render(self.chart, "archive: {enabled: true, bucket: 's3://a/b'}", restore))
         prefix = "QUORATE" if self.chart == CHARTS[0] else "ETCD"
-        self.assertEqual(voter["env"][1:], [{"name": f"{prefix}_OWN_ARCHIVE", "value": "s3://a/b"}])
-        self.assertEqual(container(render(self.chart, restore))["env"][1:], [])
+        self.assertEqual(variables(voter)[f"{prefix}_OWN_ARCHIVE"], "s3://a/b")
+        self.assertNotIn(f"{prefix}_OWN_ARCHIVE", variables(container(render(self.chart, restore))))
 
     def test_incomplete_backup_raises_an_alert_for_a_day_but_another_failure_does_not(self) -> None:
         objects = render(self.chart, ALL_OBJECTS)
@@ -320,12 +360,13 @@ class QuorateChart(unittest.TestCase):
 
     def test_every_mount_has_a_volume(self) -> None:
         extra = "{extraVolumes: [{name: ca, emptyDir: {}}], extraVolumeMounts: [{name: ca, mountPath: /ca}]}"
-        for secrets in "", "secretName: files", self.certificate_values:
+        for secrets in "", "insecure: true", "secretName: files", self.certificate_values:
             templates = pods(render(self.chart, ALL_OBJECTS, extra, secrets, "archive: {secretName: login}"))
             for name, own in ("db", "data"), ("db-archive", "archive"):
                 spec = templates[name]["spec"]
                 mounted = {mount["name"] for mount in spec["containers"][0]["volumeMounts"]}
-                self.assertEqual(mounted, {own, "ca", *(["secrets"] if secrets else [])})
+                expected = {own, "ca"} if "insecure" in secrets else {own, "ca", "secrets"}
+                self.assertEqual(mounted, expected)
                 self.assertEqual(mounted - {"data"}, {volume["name"] for volume in spec["volumes"]})
 
     def test_slow_start_and_long_archive_run_have_time(self) -> None:
@@ -339,12 +380,195 @@ class QuorateChart(unittest.TestCase):
     def test_argo_cd_restarts_the_pods_without_waiting_for_their_health(self) -> None:
         annotations = {name: one["metadata"].get("annotations") for (_, name), one in render(self.chart).items()}
         hooks = {name: one["argocd.argoproj.io/hook"] for name, one in annotations.items() if one}
-        self.assertEqual(hooks, {"db-check": "PreSync", "db-check-voters": "PreSync", "db-restart-pods": "Sync"})
+        self.assertEqual(hooks.pop("db-restart-pods"), "Sync")
+        self.assertEqual(set(hooks.values()), {"PreSync"})
+
+    def test_no_rendering_contains_a_secret(self) -> None:
+        """Argo CD would apply a new random value at each sync, and an uninstall would delete it."""
+        objects = render(self.chart, ALL_OBJECTS)
+        self.assertEqual(objects, render(self.chart, ALL_OBJECTS))
+        self.assertNotIn("Secret", {kind for kind, _ in objects})
+
+    def test_each_hook_follows_its_account_in_every_event(self) -> None:
+        objects = render(self.chart, ALL_OBJECTS)
+        hooks = {key: one["metadata"].get("annotations", {}) for key, one in objects.items()}
+        pairs = [(("Job", "db-check-secret"), ("Job", "db-create-secret"))]
+        for name, pod in pods(objects).items():
+            account = pod["spec"].get("serviceAccountName")
+            if account and account != "db-rollout":
+                kinds = "ServiceAccount", "Role", "RoleBinding"
+                pairs += [((kind, account), ("Job", name)) for kind in kinds]
+        for earlier, later in ((hooks[a], hooks[b]) for a, b in pairs):
+            for key in "helm.sh/hook", "argocd.argoproj.io/hook":
+                self.assertEqual(earlier[key], later[key])
+            for key in "helm.sh/hook-weight", "argocd.argoproj.io/sync-wave":
+                self.assertLess(int(earlier[key]), int(later[key]))
+
+    def test_only_insecure_and_a_migration_leave_the_voters_open(self) -> None:
+        for values, has_secret, is_open in [
+            ("", True, False),
+            ("secretName: files", False, False),
+            ("insecure: true", False, True),
+            ("{insecure: true, secretName: files}", False, True),
+            (START, True, True),
+        ]:
+            voter = container(render(self.chart, values))
+            self.assertEqual("--secret=/etc/quorate/secret" in voter["args"], has_secret, values)
+            self.assertEqual("QUORATE_INSECURE" in variables(voter), is_open, values)
+            self.assertEqual("plaintext.peers" in str(voter["args"]), values == START, values)
+            # Kubernetes would not update a file with a subPath, so a rotation would need restarts.
+            self.assertFalse(has_secret and "subPath" in str(voter["volumeMounts"]))
+
+    def test_release_that_generates_no_secret_gets_no_access_to_secrets(self) -> None:
+        for values in "insecure: true", "secretName: files", "secret: {existingName: own}":
+            roles = [one for (kind, _), one in render(self.chart, values).items() if kind == "Role"]
+            self.assertNotIn("secrets", json.dumps(roles))
+            objects = render(self.chart, values, "rollout: {enabled: false}")
+            self.assertEqual(list(pods(objects)), ["db"])
 
 
 class EtcdChart(QuorateChart):
     chart = CHARTS[1]
     certificate_values = "certificateSecretName: issued"
+
+
+class QuorateHooks(unittest.TestCase):
+    """Runs the scripts of the hooks with the permissions of their Roles."""
+
+    chart = CHARTS[0]
+
+    def setUp(self) -> None:
+        self.files = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.api = self.enterContext(FakeApi(self.files))
+        self.addCleanup(self.api.shutdown)
+
+    def run_hook(self, objects: Objects, job: str, new_file: str, content: str) -> None:
+        """Runs a Job, as if its `quorate` command had written a file."""
+        (self.files / new_file).parent.mkdir(exist_ok=True)
+        (self.files / new_file).write_text(content)
+        account = pods(objects)[job]["spec"]["serviceAccountName"]
+        script = container(objects, job)["command"][2].replace("$$", "$")
+        script = script.replace("/var/run/secrets/kubernetes.io/serviceaccount", str(self.files))
+        script = "sleep() { :; }\n" + script.replace("/new/", f"{self.files}/")
+        env = variables(container(objects, job)) | {"PATH": os.environ["PATH"]}
+        env["KUBERNETES_SERVICE_HOST"] = "127.0.0.1"
+        env["KUBERNETES_SERVICE_PORT"] = str(self.api.server_port)
+        self.api.rules = objects["Role", account]["rules"]
+        done = subprocess.run(["sh", "-c", script], env=env, capture_output=True, text=True)
+        self.api.rules = None
+        printed = done.stdout + done.stderr
+        for text in content[:20], base64.b64encode(content.encode()).decode()[:20]:
+            self.assertFalse(text and text in printed, printed)
+        if done.returncode != 0:
+            raise Refused(printed)
+
+    def sync(self, values: str = "", restarts: int = 3) -> None:
+        """Applies the chart as Argo CD does, which renders it without access to the cluster."""
+        objects = render(self.chart, values)
+        for job in "db-check-secret", "db-create-secret":
+            if ("Job", job) in objects:
+                self.run_hook(objects, job, "secret", f"{os.urandom(60).hex()}\n%s\n")
+        voters = self.api.objects["statefulsets/db"] = objects["StatefulSet", "db"]
+        for index in range(restarts):
+            pod = {"apiVersion": "v1", "kind": "Pod", **voters["spec"]["template"]}
+            self.api.objects[f"pods/db-{index}"] = pod
+            self.api.objects[f"persistentvolumeclaims/data-db-{index}"] = {}
+
+    def render_with_lookup(self, values: str) -> None:
+        (self.files / "values").write_text(values)
+        flags = [f"--kubeconfig={self.api.kubeconfig}", f"--values={self.files}/values"]
+        flags += ["--dry-run=server", "--namespace=prod", "--kube-version=1.28.0"]
+        helm("template", "db", self.chart, *flags)
+
+    def assert_refused(self, reason: str, values: str = "") -> None:
+        """Checks that both the template and the hook refuse an upgrade."""
+        before = dict(self.api.objects)
+        self.assertRaisesRegex(Refused, reason, self.render_with_lookup, values)
+        self.assertRaisesRegex(Refused, reason, self.sync, values)
+        self.assertEqual(self.api.objects, before)
+
+    def stored(self, secret: str = "db-secret", key: str = "secret") -> str:
+        data = self.api.objects[f"secrets/{secret}"]["data"]
+        return base64.b64decode(data[key], validate=True).decode()
+
+    def delete(self, *prefixes: str) -> None:
+        kept = (key for key in self.api.objects if not key.startswith(prefixes))
+        self.api.objects = {key: self.api.objects[key] for key in kept}
+
+    def test_secret_is_created_once_and_outlasts_syncs_and_an_uninstall(self) -> None:
+        self.sync()
+        first = (self.files / "secret").read_text()
+        self.assertEqual(self.stored(), first)
+        # Argo CD would prune an object with its label, and Kubernetes one whose owner is gone.
+        self.assertEqual(self.api.objects["secrets/db-secret"]["metadata"], {"name": "db-secret"})
+        self.render_with_lookup("")
+        self.sync("replicas: 5")
+        self.delete("statefulsets", "pods")
+        self.sync()
+        self.assertEqual(self.stored(), first)
+
+    def test_upgrade_of_an_open_release_is_refused_and_names_the_value(self) -> None:
+        self.sync("insecure: true")
+        self.assert_refused("Set insecure=true")
+        self.assert_refused("Set insecure=true", "secret: {existingName: own}")
+        self.render_with_lookup("insecure: true")
+        self.sync("insecure: true")
+        self.assertNotIn("secrets/db-secret", self.api.objects)
+        # The StatefulSet is deleted to enlarge the volumes.
+        self.delete("statefulsets")
+        self.assert_refused("Set insecure=true")
+
+    def test_migration_finishes_only_after_all_pods_have_the_secret(self) -> None:
+        self.sync("insecure: true")
+        self.render_with_lookup(START)
+        self.sync(START, restarts=2)
+        first = self.stored()
+        self.assert_refused("secret.migration=start")
+        self.sync(START)
+        self.render_with_lookup("insecure: true")
+        self.render_with_lookup("")
+        self.sync()
+        self.assertEqual(self.stored(), first)
+
+    def test_upgrade_cannot_remove_the_secret(self) -> None:
+        self.sync()
+        for values in "insecure: true", "secretName: files":
+            self.assert_refused("cannot remove", values)
+
+    def test_lost_secret_is_not_replaced_while_pods_or_claims_exist(self) -> None:
+        self.sync()
+        self.delete("secrets")
+        for values in "", START:
+            self.assertRaisesRegex(Refused, "db-secret does not exist", self.sync, values)
+        self.delete("statefulsets", "pods")
+        self.assertRaisesRegex(Refused, "claim data-db-0 exists", self.sync)
+        self.assertNotIn("secrets/db-secret", self.api.objects)
+        for claim in self.api.objects.values():
+            claim["metadata"] = {"deletionTimestamp": TIME}
+        self.sync()
+
+    def test_failing_api_is_retried_and_never_taken_for_an_absent_object(self) -> None:
+        self.api.failures = [403, 500] * 5
+        self.assertRaisesRegex(Refused, "HTTP status is 500", self.sync)
+        create = render(self.chart), "db-create-secret", "secret"
+        self.assertRaisesRegex(Refused, "Cannot read", self.run_hook, *create, "")
+        self.api.failures = [403] * 10
+        self.assertRaisesRegex(Refused, "status is 403", self.run_hook, *create, "first try")
+        self.assertEqual(self.api.objects, {})
+        self.api.failures = [403, 500]
+        self.run_hook(*create, "second try")
+        self.assertEqual(self.stored(), "second try")
+
+    def test_new_login_replaces_the_old_one(self) -> None:
+        objects = render(CHARTS[0], ALL_OBJECTS)
+        for login in "password=first\n", "password=second\n":
+            self.run_hook(objects, "db-store-login", "login/client.properties", login)
+            self.assertEqual(self.stored("db-archive-login", "archive.properties"), login)
+
+
+class EtcdHooks(QuorateHooks):
+    chart = CHARTS[1]
+    test_new_login_replaces_the_old_one = None
 
 
 if __name__ == "__main__":

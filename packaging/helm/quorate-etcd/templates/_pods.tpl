@@ -66,8 +66,8 @@ securityContext:
 {{/* Quotes an argument. Kubernetes would replace each $$ with $, and expand $(NAME). */}}
 {{- define "quorate-etcd.literal" }}{{ replace "$" "$$" . | toJson }}{{ end }}
 
-{{/* Returns "true" if all connections need TLS, and otherwise nothing. */}}
-{{- define "quorate-etcd.isSecured" }}
+{{/* Returns "true" if the release has certificates of the user's own CA, and otherwise nothing. */}}
+{{- define "quorate-etcd.hasCertificates" }}
 {{- if or .Values.secretName .Values.certificateSecretName }}true{{ end }}
 {{- end }}
 

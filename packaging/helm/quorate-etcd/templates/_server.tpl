@@ -10,13 +10,16 @@ metrics: 2381
 
 {{- define "quorate-etcd.server.probePort" }}metrics{{ end }}
 
-{{- define "quorate-etcd.server.scheme" }}http{{ if include "quorate-etcd.isSecured" . }}s{{ end }}{{ end }}
+{{- define "quorate-etcd.server.scheme" }}http{{ if include "quorate-etcd.hasCertificates" . }}s{{ end }}{{ end }}
 
 {{- define "quorate-etcd.server.clientAddresses" }}
 {{- range $index, $host := include "quorate-etcd.hosts" . | fromJsonArray }}
 {{- if $index }},{{ end }}{{ include "quorate-etcd.server.scheme" $ }}://{{ $host }}:2379
 {{- end }}
 {{- end }}
+
+{{/* The secret covers only the peer port, which no client reaches through the Service. */}}
+{{- define "quorate-etcd.server.hostNames" }}{{ end }}
 
 {{- define "quorate-etcd.server.args" -}}
 {{- if and .Values.secretName .Values.certificateSecretName }}
@@ -40,7 +43,10 @@ metrics: 2381
 - --initial-cluster-token={{ include "quorate-etcd.quorumName" . }}
 - --quorate=quorum.founding=all
 - --quorate=admin.listener=:9644
-{{- if include "quorate-etcd.isSecured" . }}
+{{- if eq (include "quorate-etcd.protection" .) "migrating" }}
+- --quorate=quorate.plaintext.peers=true
+{{- end }}
+{{- if include "quorate-etcd.hasCertificates" . }}
 {{- range list "" "peer-" }}
 - --{{ . }}cert-file=/etc/quorate/node.pem
 - --{{ . }}key-file=/etc/quorate/node.pem
@@ -63,6 +69,10 @@ metrics: 2381
 
 {{/* The files that the archiver gets from certificateSecretName. It connects as a peer. */}}
 {{- define "quorate-etcd.server.archiveCertificates" }}["ca.pem", "node.pem"]{{ end }}
+
+{{/* The peer port has no logins, so the archiver holds the secret itself. */}}
+{{- define "quorate-etcd.server.archiveLogin" }}{{ end }}
+{{- define "quorate-etcd.server.archiveNeedsSecret" }}{{ include "quorate-etcd.hasSecret" . }}{{ end }}
 
 {{/* The flag with which `quorate archive update` finds the cluster. */}}
 {{- define "quorate-etcd.server.archiveSource" -}}

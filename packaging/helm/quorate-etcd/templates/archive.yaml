@@ -3,7 +3,11 @@
 {{- $archive := .Values.archive }}
 {{- $claim := printf "%s-archive" (include "quorate-etcd.name" .) }}
 {{- $name := include "quorate-etcd.boundedName" (list . "-archive" 52) }}
-{{- $isSecured := include "quorate-etcd.isSecured" . }}
+{{- $needsSecret := include "quorate-etcd.server.archiveNeedsSecret" . }}
+{{- $login := include "quorate-etcd.server.archiveLogin" . }}
+{{- if include "quorate-etcd.hasCertificates" . }}
+{{- $login = required "a release with its own certificates needs archive.secretName" $archive.secretName }}
+{{- end }}
 {{- if and $archive.bucket $archive.existingClaim }}
 {{- fail "archive.bucket and archive.existingClaim are two places for one archive. Clear one of them" }}
 {{- end }}
@@ -56,13 +60,16 @@ spec:
           containers:
             - name: archive
               {{- include "quorate-etcd.container" (list . ($archive.image | default .Values.image)) | nindent 14 }}
+              command: [/quorate]
               args:
                 - archive
                 - update
                 - {{ $archive.bucket | default "/archive" | include "quorate-etcd.literal" }}
                 - {{ print "--keep=" $archive.keep | quote }}
                 - {{ include "quorate-etcd.server.archiveSource" . }}
-                {{- if $isSecured }}
+                {{- if $needsSecret }}
+                - --secret=/etc/quorate/secret
+                {{- else if $login }}
                 - --command-config=/etc/quorate/archive.properties
                 {{- end }}
                 {{- range $archive.extraArgs }}
@@ -80,7 +87,7 @@ spec:
                 {{- if not $archive.bucket }}
                 - {name: archive, mountPath: /archive}
                 {{- end }}
-                {{- if $isSecured }}
+                {{- if or $needsSecret $login }}
                 - {name: secrets, mountPath: /etc/quorate, readOnly: true}
                 {{- end }}
                 {{- range .Values.extraVolumeMounts }}
@@ -92,7 +99,9 @@ spec:
               persistentVolumeClaim:
                 claimName: {{ $archive.existingClaim | default $claim | quote }}
             {{- end }}
-            {{- if $isSecured }}
+            {{- if $needsSecret }}
+            - {{ include "quorate-etcd.secretVolume" . }}
+            {{- else if $login }}
             - name: secrets
               projected:
                 defaultMode: 288
@@ -101,7 +110,7 @@ spec:
                   - {{ include "quorate-etcd.certificateSource" (list . (include "quorate-etcd.server.archiveCertificates" . | fromJsonArray)) }}
                   {{- end }}
                   - secret:
-                      name: {{ required "a secured release needs archive.secretName" $archive.secretName | quote }}
+                      name: {{ quote $login }}
             {{- end }}
             {{- range .Values.extraVolumes }}
             - {{ toJson . }}

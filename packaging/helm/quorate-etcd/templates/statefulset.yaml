@@ -1,6 +1,8 @@
 {{- /* Generated from packaging/helm/quorate/templates/statefulset.yaml by packaging/helm/generate. Do not edit. */ -}}
 {{- include "quorate-etcd.checkName" . }}
 {{- include "quorate-etcd.checkClaimTemplate" . }}
+{{- include "quorate-etcd.checkProtection" . }}
+{{- $hasSecret := include "quorate-etcd.hasSecret" . }}
 {{- $name := include "quorate-etcd.name" . }}
 {{- $program := include "quorate-etcd.server.program" . }}
 {{- $voters := dict "matchLabels" (include "quorate-etcd.selector" . | fromJson) }}
@@ -47,6 +49,10 @@ spec:
           {{- include "quorate-etcd.container" (list . .Values.image) | nindent 10 }}
           args:
             {{- include "quorate-etcd.server.args" . | nindent 12 }}
+            {{- if $hasSecret }}
+            # An older image refuses this flag. It would ignore the variable, and stay open.
+            - --secret=/etc/quorate/secret
+            {{- end }}
             {{- with $restoreArgs }}
             {{- nindent 12 . }}
             {{- end }}
@@ -58,6 +64,17 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- if or .Values.insecure (eq (include "quorate-etcd.protection" .) "migrating") }}
+            # An older image would refuse the flag --insecure, but ignores the variable.
+            - {name: QUORATE_INSECURE, value: "true"}
+            {{- end }}
+            {{- if $hasSecret }}
+            # The commands of `kubectl exec` log in with this variable.
+            - {name: QUORATE_SECRET_FILE, value: /etc/quorate/secret}
+            {{- end }}
+            {{- with include "quorate-etcd.server.hostNames" . }}
+            - {name: QUORATE_HOST_NAMES, value: {{ quote . }}}
+            {{- end }}
             {{- if and $restoreArgs (.Values.restore).from (.Values.archive).enabled (.Values.archive).bucket }}
             # Only this archive shows that the moment has been restored before. An older image would
             # refuse the flag --own-archive, but ignores the variable.
@@ -91,8 +108,8 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/{{ $program }}}
-            {{- if .Values.certificateSecretName }}
-            # Kubernetes updates a mounted directory, so a node sees a renewed certificate.
+            {{- if or $hasSecret .Values.certificateSecretName }}
+            # Kubernetes updates a mounted directory, so a node sees a new secret or certificate.
             - {name: secrets, mountPath: /etc/quorate, readOnly: true}
             {{- else if .Values.secretName }}
             # The files are mounted one by one, so that a container cannot read other nodes' keys.
@@ -110,10 +127,12 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
-      {{- if or (include "quorate-etcd.isSecured" .) .Values.extraVolumes }}
+      {{- if or $hasSecret (include "quorate-etcd.hasCertificates" .) .Values.extraVolumes }}
       volumes:
         {{- /* The mode is 0440 in octal. The files belong to root, and the node reads them through fsGroup. */}}
-        {{- if .Values.certificateSecretName }}
+        {{- if $hasSecret }}
+        - {{ include "quorate-etcd.secretVolume" . }}
+        {{- else if .Values.certificateSecretName }}
         - name: secrets
           projected:
             defaultMode: 288

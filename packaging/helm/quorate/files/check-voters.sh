@@ -1,22 +1,6 @@
 # Refuses an upgrade that would remove the pod of a voter, or take a voter out of the Service. All
 # remaining pods could be ready, although the next restart would end the majority.
 
-refuse() {
-  printf '%s\n' "$@" 'Nothing was changed.'
-  exit 1
-}
-
-# Sets `object` to the object at a URL, and fails if there is none. A new account needs a moment
-# until its permissions take effect.
-read_object() {
-  for _ in $(seq 10); do
-    object=$(call_api --write-out ' %{http_code}' "$1?pretty=false") && return
-    [ "$object" != ' 404' ] || return 1
-    sleep 1
-  done
-  refuse "The check cannot read $1. The HTTP status is$object."
-}
-
 voters='' places=$REPLICAS
 for index in $(seq 0 $((REPLICAS - 1))); do
   pod=$NAME-$index

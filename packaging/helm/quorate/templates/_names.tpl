@@ -5,7 +5,8 @@ All charts of a release share one namespace for templates, so each name begins w
 chart. No template reads .Chart.Name, because an alias changes it.
 
 `helm upgrade --reuse-values` ignores the defaults of the new chart. So each value that 0.7.0 did
-not have may be absent, and the templates must then behave as in 0.7.0.
+not have may be absent, and the templates must then behave as in 0.7.0. The exception is
+`insecure`, because no release stays open unless its values say so.
 */}}
 
 {{/* The name of the StatefulSet and the Service, and the prefix of all other names. */}}

@@ -65,8 +65,8 @@ securityContext:
 {{/* Quotes an argument. Kubernetes would replace each $$ with $, and expand $(NAME). */}}
 {{- define "quorate.literal" }}{{ replace "$" "$$" . | toJson }}{{ end }}
 
-{{/* Returns "true" if all connections need TLS, and otherwise nothing. */}}
-{{- define "quorate.isSecured" }}
+{{/* Returns "true" if the release has certificates of the user's own CA, and otherwise nothing. */}}
+{{- define "quorate.hasCertificates" }}
 {{- if or .Values.secretName .Values.certificateSecretName }}true{{ end }}
 {{- end }}
 

@@ -5,11 +5,21 @@
 {{- define "quorate.server.ports" -}}
 client: 9092
 controller: 9093
+{{- if (.Values.secret).migration }}
+secure: 9094
+{{- end }}
 {{- end }}
 
 {{- define "quorate.server.probePort" }}admin{{ end }}
 
 {{- define "quorate.server.clientAddresses" }}{{ include "quorate.serviceHost" . }}:9092{{ end }}
+
+{{/* The names of the Service and the user's own, which clients verify and the admin page accepts. */}}
+{{- define "quorate.server.hostNames" }}
+{{- $host := include "quorate.serviceHost" . }}
+{{- $names := list (include "quorate.name" .) (include "quorate.quorumName" .) $host }}
+{{- concat $names (list (print $host ".cluster.local")) (.Values.hostNames | default list) | join "," }}
+{{- end }}
 
 {{- define "quorate.server.args" -}}
 {{- $voters := list }}
@@ -28,13 +38,23 @@ controller: 9093
 - --id=$(POD_INDEX)
 - --dir=/var/lib/quorate
 - --voters={{ join "," $voters }}
+{{- if (.Values.secret).migration }}
+{{- $host := include "quorate.ownHost" . }}
+- --set=listeners=CLIENT://:9092,CONTROLLER://:9093,SECURE://:9094
+- --set=advertised.listeners=CLIENT://{{ $host }}:9092,CONTROLLER://{{ $host }}:9093,SECURE://{{ $host }}:9094
+{{- else }}
 - --listen=:9092
 - --listen-peers=:9093
+{{- end }}
 - --set=admin.listener=:9644
 - --set=quorum.name={{ include "quorate.quorumName" . }}
-{{- if include "quorate.isSecured" . }}
+{{- if include "quorate.hasCertificates" . }}
 - --config=/etc/quorate/secured.properties
 - --set=super.users={{ join ";" $superUsers }};User:admin
+{{- else if eq (include "quorate.protection" .) "migrating" }}
+- --set=quorate.plaintext.peers=true
+- --set=listener.security.protocol.map=CLIENT:PLAINTEXT
+- --set=super.users=User:ANONYMOUS
 {{- end }}
 {{- end }}
 
@@ -44,7 +64,21 @@ controller: 9093
 {{/* The files that the archiver gets from certificateSecretName. It logs in with a password. */}}
 {{- define "quorate.server.archiveCertificates" }}["ca.pem"]{{ end }}
 
-{{/* The flag with which `quorate archive update` finds the quorum. */}}
-{{- define "quorate.server.archiveSource" -}}
---bootstrap-server={{ include "quorate.hosts" . | fromJsonArray | join ":9092," }}:9092
+{{/* The Secret with the archiver's login, if the release has a secret. */}}
+{{- define "quorate.server.archiveLogin" }}
+{{- if eq (include "quorate.protection" .) "secret" }}
+{{- .Values.archive.secretName | default (print (include "quorate.name" .) "-archive-login") }}
+{{- end }}
+{{- end }}
+
+{{/* Returns "true" if the archiver holds the secret itself. This one has a login instead. */}}
+{{- define "quorate.server.archiveNeedsSecret" }}{{ end }}
+
+{{/*
+The flag with which `quorate archive update` finds the quorum. While a migration finishes, only
+the second client port has TLS on all pods.
+*/}}
+{{- define "quorate.server.archiveSource" }}
+{{- $port := eq (toString (.Values.secret).migration) "finish" | ternary ":9094" ":9092" -}}
+--bootstrap-server={{ include "quorate.hosts" . | fromJsonArray | join (print $port ",") }}{{ $port }}
 {{- end }}

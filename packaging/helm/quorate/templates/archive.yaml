@@ -2,7 +2,11 @@
 {{- $archive := .Values.archive }}
 {{- $claim := printf "%s-archive" (include "quorate.name" .) }}
 {{- $name := include "quorate.boundedName" (list . "-archive" 52) }}
-{{- $isSecured := include "quorate.isSecured" . }}
+{{- $needsSecret := include "quorate.server.archiveNeedsSecret" . }}
+{{- $login := include "quorate.server.archiveLogin" . }}
+{{- if include "quorate.hasCertificates" . }}
+{{- $login = required "a release with its own certificates needs archive.secretName" $archive.secretName }}
+{{- end }}
 {{- if and $archive.bucket $archive.existingClaim }}
 {{- fail "archive.bucket and archive.existingClaim are two places for one archive. Clear one of them" }}
 {{- end }}
@@ -55,13 +59,16 @@ spec:
           containers:
             - name: archive
               {{- include "quorate.container" (list . ($archive.image | default .Values.image)) | nindent 14 }}
+              command: [/quorate]
               args:
                 - archive
                 - update
                 - {{ $archive.bucket | default "/archive" | include "quorate.literal" }}
                 - {{ print "--keep=" $archive.keep | quote }}
                 - {{ include "quorate.server.archiveSource" . }}
-                {{- if $isSecured }}
+                {{- if $needsSecret }}
+                - --secret=/etc/quorate/secret
+                {{- else if $login }}
                 - --command-config=/etc/quorate/archive.properties
                 {{- end }}
                 {{- range $archive.extraArgs }}
@@ -79,7 +86,7 @@ spec:
                 {{- if not $archive.bucket }}
                 - {name: archive, mountPath: /archive}
                 {{- end }}
-                {{- if $isSecured }}
+                {{- if or $needsSecret $login }}
                 - {name: secrets, mountPath: /etc/quorate, readOnly: true}
                 {{- end }}
                 {{- range .Values.extraVolumeMounts }}
@@ -91,7 +98,9 @@ spec:
               persistentVolumeClaim:
                 claimName: {{ $archive.existingClaim | default $claim | quote }}
             {{- end }}
-            {{- if $isSecured }}
+            {{- if $needsSecret }}
+            - {{ include "quorate.secretVolume" . }}
+            {{- else if $login }}
             - name: secrets
               projected:
                 defaultMode: 288
@@ -100,7 +109,7 @@ spec:
                   - {{ include "quorate.certificateSource" (list . (include "quorate.server.archiveCertificates" . | fromJsonArray)) }}
                   {{- end }}
                   - secret:
-                      name: {{ required "a secured release needs archive.secretName" $archive.secretName | quote }}
+                      name: {{ quote $login }}
             {{- end }}
             {{- range .Values.extraVolumes }}
             - {{ toJson . }}
