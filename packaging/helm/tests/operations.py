@@ -17,7 +17,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from backups import restore
-from releases import ROOT, EtcdRelease, QuorateRelease, Release, attempt, current_time, run, wait_until
+from quorum_secrets import closing, generated
+from releases import QUORATE, ROOT, EtcdRelease, QuorateRelease, Release
+from releases import attempt, current_time, run, wait_until
 from writer import UPGRADE_PAUSE_SECONDS_MAX, Writer
 
 Scenario = Callable[[Release, Writer], None]
@@ -118,13 +120,17 @@ def released(release: Release, writer: Writer) -> None:
     run("git", "-C", str(ROOT), "archive", f"--output={release.files}/old.tar", RELEASED_COMMIT, "packaging")
     shutil.unpack_archive(release.files / "old.tar", release.files)
     current, release.chart_path = release.chart_path, release.files / "packaging/helm" / release.chart
-    release.install("archive.enabled=true", "archive.size=1Gi")
+    # The old chart runs today's image, which must be told to stay open.
+    opt_out = ["extraArgs={--insecure}"] if isinstance(release, QuorateRelease) else []
+    release.install("archive.enabled=true", "archive.size=1Gi", *opt_out)
     release.chart_path = current
     writer.start()
     with writer.step("upgrade the chart of 0.7.0", UPGRADE_PAUSE_SECONDS_MAX):
-        release.expect_refusal("lacks the label", "selectors=exact")
         before = release.ready_pods()
-        release.upgrade()
+        release.expect_refusal("Set insecure=true")
+        release.expect_refusal("lacks the label", "insecure=true", "selectors=exact")
+        assert release.ready_pods() == before
+        release.upgrade("insecure=true")
         after = release.ready_pods()
         assert after.keys() == before.keys() and not after.items() & before.items()
         release.wait_for_archive_run()
@@ -150,7 +156,12 @@ def released(release: Release, writer: Writer) -> None:
 
 def unstarted(release: Release, writer: Writer) -> None:
     """Checks that an upgrade can repair a release without any ready pod, but cannot shrink it."""
-    run(*release.helm_command("install", "replicas=5", "image=missing:1", "imagePullPolicy=Never"))
+    # The hook that generates a secret would need the image.
+    release.secret = release.files / "secret"
+    run(QUORATE, "secret", "new", str(release.secret))
+    release.create_secret("own", release.secret)
+    values = "replicas=5", "image=missing:1", "imagePullPolicy=Never", "secret.existingName=own"
+    run(*release.helm_command("install", *values))
     release.expect_refusal("no pod is ready", "replicas=3")
     release.upgrade(f"image={release.chart}:local")
     writer.start()
@@ -176,7 +187,7 @@ def passes(release: Release, scenario: Scenario) -> bool:
 def main() -> None:
     runs = [
         (kind(f"{kind.chart}-{scenario.__name__}"), scenario)
-        for scenario in (restore, faults, secured, released, unstarted)
+        for scenario in (restore, generated, closing, faults, secured, released, unstarted)
         for kind in (QuorateRelease, EtcdRelease)
     ]
     names = [{release.namespace, scenario.__name__} for release, scenario in runs]

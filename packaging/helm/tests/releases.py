@@ -48,7 +48,9 @@ class Release(ABC):
     peer_port: int
 
     def __init__(self, namespace: str) -> None:
-        self.is_secured = False
+        self.has_certificates = False
+        # A copy of the quorum's secret, with which the clients of `quorate` log in.
+        self.secret: Path | None = None
         self.namespace = namespace
         self.chart_path = ROOT / "packaging/helm" / self.chart
         self.service = f"db.{self.namespace}.svc"
@@ -86,7 +88,7 @@ class Release(ABC):
 
     def create_certificates(self) -> list[Path]:
         """Creates a CA and a certificate for each pod. The clients use TLS from then on."""
-        self.is_secured = True
+        self.has_certificates = True
         certs = self.files / "certs"
         for index in range(5):
             run(QUORATE, "certs", "--dir", str(certs), "--node", f"{self.host(index)},{self.service}")
@@ -105,7 +107,15 @@ class Release(ABC):
 
     def install(self, *values: str) -> None:
         run(*self.helm_command("install", *values))
+        self.load_secret()
         self.wait_until_ready(3)
+
+    def load_secret(self) -> None:
+        """Copies the generated secret, if the release has one."""
+        flags = "--ignore-not-found", "--output=jsonpath={.data.secret}"
+        if encoded := self.kubectl("get", "secret", "db-secret", *flags):
+            (self.files / "secret").write_bytes(base64.b64decode(encoded))
+            self.secret = self.files / "secret"
 
     def upgrade(self, *values: str) -> None:
         run(*self.helm_command("upgrade", *values))
@@ -149,6 +159,7 @@ class Release(ABC):
 class QuorateRelease(Release):
     chart = "quorate"
     peer_port = 9093
+    client_port = 9092
 
     def create_login_files(self) -> list[Path]:
         users = self.files / "users.txt"
@@ -160,16 +171,18 @@ class QuorateRelease(Release):
     def archive_settings(self) -> str:
         return self.client_settings(Path("/etc/quorate/ca.pem"))
 
-    def client_settings(self, ca: Path) -> str:
-        login = 'ScramLoginModule required username="admin" password="a long password";'
+    def client_settings(self, ca: Path, user: str = "admin") -> str:
+        login = f'ScramLoginModule required username="{user}" password="a long password";'
         settings = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-256", "ssl.truststore.type=PEM"]
         settings += [f"ssl.truststore.location={ca}"]
         settings += [f"sasl.jaas.config=org.apache.kafka.common.security.scram.{login}"]
         return "\n".join(settings)
 
     def client_command(self, *arguments: str) -> list[str]:
-        command = [QUORATE, *arguments, f"--bootstrap-server={self.service}:9092"]
-        if self.is_secured:
+        command = [QUORATE, *arguments, f"--bootstrap-server={self.service}:{self.client_port}"]
+        if self.secret:
+            command.append(f"--secret={self.secret}")
+        elif self.has_certificates:
             command.append(f"--command-config={self.files}/admin.properties")
         return command
 
@@ -200,11 +213,11 @@ class EtcdRelease(Release):
         return f"security.protocol=SSL\n{stores}"
 
     def url(self, index: int, port: int) -> str:
-        return f"{'https' if self.is_secured else 'http'}://{self.host(index)}:{port}"
+        return f"{'https' if self.has_certificates else 'http'}://{self.host(index)}:{port}"
 
     def client_command(self, *arguments: str) -> list[str]:
         command = [ETCDCTL, *arguments, "--endpoints=" + ",".join(self.url(index, 2379) for index in range(3))]
-        if self.is_secured:
+        if self.has_certificates:
             own = self.files / f"certs/{self.host(0)}.pem"
             command += [f"--cacert={self.files}/certs/ca.pem", f"--cert={own}", f"--key={own}"]
         return command
