@@ -42,6 +42,37 @@ serve_etcd() {
   wait $!
 }
 
+# Usage: upgrade passes|stops LINE.. Runs the check of an upgrade from 0.8.0, with this drop-in.
+upgrade() {
+  expected=$1 result=passes
+  shift
+  printf '%s\n' '[Service]' "$@" > $drop_ins/test.conf
+  chroot root /var/lib/dpkg/info/quorate.preinst upgrade 0.8.0 2> refusal || result=stops
+  [ $result = "$expected" ]
+  [ $result = passes ] || grep -q QUORATE_INSECURE=true refusal
+}
+
+check_upgrades() {
+  drop_ins=root/etc/systemd/system/quorate.service.d start='ExecStart=/usr/bin/quorate start'
+  mkdir -p $drop_ins
+  upgrade passes
+  upgrade passes "$start --voters 1@127.0.0.1:9093,2@[::1]:9094 --set admin.listener=:9644"
+  upgrade stops "$start \\" '  --voters 1@one.example:9093' '#Environment=QUORATE_INSECURE=true'
+  upgrade stops "$start --voters=1@localhost:9093 --listen :9092"
+  upgrade passes "$start --listen :9092" Environment=QUORATE_INSECURE=true
+
+  secured="$start --voters 1@one.example:9093 --config /etc/quorate/secured.properties"
+  cp "$(dirname "$0")/../../../../docs/deploy/secured.properties" root/etc/quorate
+  upgrade passes "$secured"
+  sed -i /^authorizer/d root/etc/quorate/secured.properties
+  upgrade stops "$secured"
+
+  echo 'listeners = CLIENT://localhost:9092, CONTROLLER://10.0.0.1:9093' >> root$config
+  upgrade stops
+  echo 'QUORATE_INSECURE="true"' > root/etc/quorate/node.env
+  upgrade passes EnvironmentFile=-/etc/quorate/node.env
+}
+
 debian() {
   set -x
   overlay
@@ -57,6 +88,7 @@ debian() {
   echo '# edited' >> root$config
   $dpkg --install /quorate.deb
   grep -q edited root$config
+  check_upgrades
   $dpkg --purge quorate
   test ! -e root/usr/bin/quorate -a ! -e root$config -a -s data/meta.properties
 }
@@ -89,7 +121,7 @@ debian_etcd() {
   test ! -e root/usr/bin/quorate-etcd -a -s data/member/wal/meta.properties
 }
 
-# The same files as in a container of docs/deploy/Dockerfile.etcd.
+# The server of a container of docs/deploy/Dockerfile.etcd, without other files.
 static_etcd() {
   set -x
   mount_volumes quorate-etcd
