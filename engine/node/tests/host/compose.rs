@@ -27,7 +27,8 @@ pub fn entries(mapping: &Yaml) -> Vec<(&str, &Yaml)> {
     merged.collect()
 }
 
-/// Runs each container as a local process, with its own ports and a directory as its volume.
+/// Runs each container as a local process, with its own ports and a directory as its volume. The
+/// containers listen on loopback and get no secret, which `secured_examples` covers.
 pub fn compose_example_is_reachable_from_containers_and_from_the_host() -> TestResult {
     let file = YamlLoader::load_from_str(&fs::read_to_string(deploy("compose.yaml"))?)?.remove(0);
     let mut nodes = Started::new(3)?;
@@ -74,9 +75,11 @@ pub fn compose_example_is_reachable_from_containers_and_from_the_host() -> TestR
                 .as_vec()
                 .expect("words")
                 .iter()
+                .filter(|word| !text(word).starts_with("--secret="))
                 .map(localize),
         );
         let variables = entries(&service["environment"]).into_iter();
+        let variables = variables.filter(|(name, _)| *name != "QUORATE_SECRET_FILE");
         command.envs(variables.map(|(name, value)| (name, localize(value))));
         command
     };

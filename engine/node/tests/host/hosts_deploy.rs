@@ -320,7 +320,7 @@ pub fn systemd_understands_the_unit() -> TestResult {
     }
     for (name, drop_in) in [
         ("quorate", None),
-        ("quorate", Some("quorate-secured.conf")),
+        ("quorate", Some("voter.conf")),
         ("quorate-etcd", None),
     ] {
         let file = format!("{name}.service");

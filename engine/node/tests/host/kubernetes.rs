@@ -1,5 +1,5 @@
-//! Checks that the manifests in docs/deploy match the Kubernetes schemas, and that the pods of
-//! kubernetes.yaml form a quorum.
+//! Checks that docs/deploy/kubernetes.yaml matches the Kubernetes schemas, and that its pods form a
+//! quorum.
 
 use crate::common::{QUORATE, Started, TestResult, get, scratch_dir, skip};
 use crate::host::hosts_deploy::{deploy, filter};
@@ -9,32 +9,13 @@ use std::process::Command;
 use yaml_rust2::{Yaml, YamlLoader};
 
 pub fn example_manifests_match_the_kubernetes_schemas() -> TestResult {
-    check_schemas("kubernetes.yaml")
-}
-
-pub fn secured_example_manifests_match_the_kubernetes_schemas() -> TestResult {
-    check_schemas("kubernetes-secured.yaml")
-}
-
-/// The secured manifest is a copy, so it must keep everything that is checked in the basic one.
-pub fn secured_manifest_is_a_superset_of_the_basic_manifest() -> TestResult {
-    let basic = fs::read_to_string(deploy("kubernetes.yaml"))?;
-    let secured = fs::read_to_string(deploy("kubernetes-secured.yaml"))?;
-    let mut remaining = secured.lines();
-    for line in basic.lines().filter(|line| !line.starts_with('#')) {
-        assert!(remaining.any(|other| other == line), "missing: {line}");
-    }
-    Ok(())
-}
-
-fn check_schemas(name: &str) -> TestResult {
     let validate = |path: &Path| {
         Command::new("kubernetes-validate")
             .arg("--strict")
             .arg(path)
             .output()
     };
-    let example = deploy(name);
+    let example = deploy("kubernetes.yaml");
     let Ok(checked) = validate(&example) else {
         return skip("kubernetes-validate is not here");
     };
@@ -59,7 +40,8 @@ fn text(value: &Yaml) -> &str {
     value.as_str().expect("a text")
 }
 
-/// Runs each pod as a local process, with its own ports and a directory as its volume.
+/// Runs each pod as a local process, with its own ports and a directory as its volume. The pods
+/// listen on loopback and get no secret, which `secured_examples` covers.
 pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestResult {
     let objects = YamlLoader::load_from_str(&fs::read_to_string(deploy("kubernetes.yaml"))?)?;
     let object = |kind| {
@@ -119,6 +101,7 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
                 .as_vec()
                 .expect("arguments")
                 .iter()
+                .filter(|argument| !text(argument).starts_with("--secret="))
                 .map(localize),
         );
         filter().apply_to(&mut command);

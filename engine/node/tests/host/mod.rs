@@ -87,8 +87,6 @@ pub fn all() -> Vec<Trial> {
         interrupted_calls::interrupted_syscalls_are_retried_and_not_treated_as_disk_failure,
         journal::followers_commit_while_the_leaders_file_system_journal_stalls,
         kubernetes::example_manifests_match_the_kubernetes_schemas,
-        kubernetes::secured_example_manifests_match_the_kubernetes_schemas,
-        kubernetes::secured_manifest_is_a_superset_of_the_basic_manifest,
         kubernetes::the_pods_of_the_example_form_a_quorum_and_keep_their_records,
         mounted_log::a_log_under_a_mounted_tmpfs_is_refused,
         mounted_log::a_mount_without_barriers_gets_one_warning,

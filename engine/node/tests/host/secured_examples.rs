@@ -1,4 +1,4 @@
-//! Runs the secured examples of docs/deploy with the commands of its README.
+//! Runs the examples of docs/deploy with their secret, and with the commands of its README.
 //!
 //! secured_examples.sh runs the commands in new namespaces, and stands in for systemd, Docker and
 //! Kubernetes. Each node runs as an unprivileged user with its own mounts, so a wrong path, owner
@@ -52,7 +52,7 @@ pub fn systemd_example_accepts_a_login_and_rejects_anonymous_clients() -> TestRe
 }
 
 pub fn compose_example_accepts_a_login_and_rejects_anonymous_clients() -> TestResult {
-    let source = fs::read_to_string(deploy("compose-secured.yaml"))?;
+    let source = fs::read_to_string(deploy("compose.yaml"))?;
     let file = YamlLoader::load_from_str(&source)?.remove(0);
     let image = fs::read_to_string(deploy("Dockerfile"))?;
     let user = image.lines().find_map(|line| line.strip_prefix("USER "));
@@ -74,7 +74,7 @@ pub fn compose_example_accepts_a_login_and_rejects_anonymous_clients() -> TestRe
 }
 
 pub fn kubernetes_example_accepts_a_login_and_rejects_anonymous_clients() -> TestResult {
-    let source = fs::read_to_string(deploy("kubernetes-secured.yaml"))?;
+    let source = fs::read_to_string(deploy("kubernetes.yaml"))?;
     let objects = YamlLoader::load_from_str(&source)?;
     let set = objects.last().expect("the StatefulSet");
     let spec = &set["spec"]["template"]["spec"];
@@ -96,11 +96,15 @@ pub fn kubernetes_example_accepts_a_login_and_rejects_anonymous_clients() -> Tes
     for mount in list(&container["volumeMounts"]) {
         let target = text(&mount["mountPath"]);
         lines.push(if mount["name"] == volume["name"] {
-            let file = mount["subPath"].as_str().or(mount["subPathExpr"].as_str());
-            format!("mount ./{secret}/{}:{target}:ro", file.unwrap_or_default())
+            format!("mount {secret}:{target}:ro")
         } else {
             format!("mount data-{index}:{target}")
         });
+    }
+    for variable in list(&container["env"]) {
+        if let Some(value) = variable["value"].as_str() {
+            lines.push(format!("env {}={value}", text(&variable["name"])));
+        }
     }
     for argument in list(&container["args"]) {
         lines.push(format!("arg {}", text(argument)));

@@ -6,7 +6,7 @@ binary=$1 platform=$2 containers=("${@:3}") nodes=()
 repository=$(realpath "$(dirname "$0")/../../../..")
 export HOME=$PWD PATH=/etc/bin:$PATH deploy=$repository/docs/deploy
 export QUORATE_INTERNAL_METADATA_LOG_SEGMENT_BYTES=1048576
-unset QUORATE_BOOTSTRAP_SERVER
+unset QUORATE_BOOTSTRAP_SERVER QUORATE_SECRET_FILE
 trap '[ $? = 0 ] || tail -n 30 ~/node-*.log >&2' EXIT
 
 umask 022
@@ -34,6 +34,7 @@ block() {
 # Runs a function in the background as node $1, with its own mounts.
 spawn() {
   address=127.0.0.1$1 unshare --mount bash -euc "$(declare -f)"'
+    unset QUORATE_SECRET_FILE
     for dir in /etc/quorate /etc/systemd /var/lib; do mount -t tmpfs -o mode=755 none $dir; done
     "$@"' node "${@:2}" > ~/node-$1.log 2>&1 &
   nodes+=($!)
@@ -46,10 +47,8 @@ volume() {
   mount --bind ~/"$1" "$2"
 }
 
-# Checks the secrets that a node can see, and runs quorate as $1, which is USER:GROUP.
+# Checks the mode of the secret, and runs quorate as $1, which is USER:GROUP.
 serve() {
-  [ "$(grep -rl 'PRIVATE KEY' /etc/quorate)" = /etc/quorate/node.pem ] ||
-    fail "a node must have its own private key and no other"
   [ -z "$(find /etc/quorate -type f -perm /o=rwx)" ] || fail "all users have access to a secret"
   cd /
   exec setpriv --reuid "${1%:*}" --regid "${1#*:}" --clear-groups quorate "${@:2}"
@@ -75,8 +74,7 @@ container() {
         chmod "$mode" "$name"/* ;;
       mount)
         IFS=: read -r source target options <<< "$value"
-        if [[ $source = ./* ]]; then
-          [ -d "$source" ] || touch "$target"
+        if [ -d "$source" ]; then
           mount --bind -o "${options:-rw}" "$source" "$target"
         else
           volume "$source" "$target" "$user"
@@ -91,21 +89,27 @@ start_containers() {
   for n in 1 2 3; do spawn $n container "${containers[n - 1]}"; done
 }
 
-# The next four functions replace the tools that the README calls.
-sudo() { "$@"; }
-
+# The next three functions replace the tools that the README calls. A volume is a directory.
 docker() {
-  test -f "$3"
-  start_containers
+  case $* in
+    'run '*)
+      IFS=: read -r name target <<< "$4"
+      mkdir "$name"
+      quorate "$6" "$7" "${8/#$target/$name}"
+      chown -R 65532:65532 "$name" ;;
+    *' up '*)
+      test -f "$repository/$3"
+      start_containers ;;
+    *' cp '*) cp "quorate-secret/${5##*/}" "$6" ;;
+  esac
 }
 
 kubectl() {
   case $* in
-    'apply -f '*) test -f "$3" ;;
+    'apply -f '*) test -f "$deploy/$3" ;;
     *' create secret generic '*)
       mkdir "$5"
-      for flag in "${@:6}"; do cp "${flag#--from-file=}" "$5"; done
-      [ ! -e "$5/ca-key.pem" ] || fail "the Secret contains the CA's key"
+      cp "${6#--from-file=}" "$5"
       start_containers ;;
   esac
 }
@@ -121,26 +125,26 @@ systemctl() {
   serve "$user" "${words[@]:1}"
 }
 
-# Sets up the systemd machine with the id $1 and the host name $2.
+# Sets up the systemd machine with the id $1.
 machine() {
-  mkdir ~/"$2"
-  cp quorate-secured.conf secured.properties users.txt certs/ca.pem "certs/$2.pem" ~/"$2"
-  cd ~/"$2"
-  eval "$(block 'Secured quorum with systemd' 2 | sed "s/id=1 host=one.example/id=$1 host=$2/")"
+  mkdir ~/machine-"$1"
+  cp secret "$deploy/voter.conf" ~/machine-"$1"
+  cd ~/machine-"$1"
+  eval "$(block 'Start the voters' 2 | sed "s/id=1/id=$1/")"
 }
 
-cd "$repository"
-eval "$(block 'Deploy a secured quorum' 1)"
 case $platform in
   systemd)
-    eval "$(block 'Secured quorum with systemd' 1)"
+    eval "$(block 'Start the voters' 1)"
     hosts=([1]=one.example two.example three.example)
     for n in 1 2 3; do echo "127.0.0.1$n ${hosts[n]}"; done > /etc/hosts
-    for n in 1 2 3; do spawn $n machine $n "${hosts[n]}"; done ;;
-  compose) eval "$(block 'Secured quorum with Compose' 1)" ;;
+    for n in 1 2 3; do spawn $n machine $n; done ;;
+  compose)
+    eval "$(block 'Compose: `compose.yaml`' 1)"
+    eval "$(block 'Compose: `compose.yaml`' 2)" ;;
   kubernetes)
-    eval "$(block 'Secured quorum on Kubernetes' 1)"
-    export "$(block 'Secured quorum on Kubernetes' 2 | grep -o 'QUORATE_BOOTSTRAP_SERVER=[^ ]*')" ;;
+    eval "$(block 'Kubernetes: `kubernetes.yaml`' 1)"
+    export QUORATE_SECRET_FILE=$PWD/secret QUORATE_BOOTSTRAP_SERVER=quorate.quorate.svc:9092 ;;
 esac
 
 # The probes must succeed without credentials.
@@ -152,6 +156,9 @@ for url in http://127.0.0.1{1,2,3}:9644/{livez,readyz}; do
   done
 done
 eval "$(block 'Add a user' 1)"
+eval "$(block 'Add a user' 2)"
+unset QUORATE_SECRET_FILE
+QUORATE_COMMAND_CONFIG=archiver/client.properties quorate snapshot save backup
 
 # Checks that a quorate command fails with a message that matches $1.
 refused() {
@@ -159,7 +166,7 @@ refused() {
   grep -E "$1" <<< "$output" || fail "unexpected error: $output"
 }
 
-printf 'security.protocol=SSL\nssl.truststore.location=certs/ca.pem\n' > anonymous.properties
+printf 'security.protocol=SSL\nssl.truststore.location=alice/ca.pem\n' > anonymous.properties
 # A TLS client without a login retries for a long time, so wait only until a node has refused it.
 quorate put color red --command-config anonymous.properties &
 until grep -q 'without a login' ~/node-*.log; do
@@ -173,9 +180,9 @@ read -r _ host _ < /etc/hosts
 for server in "$QUORATE_BOOTSTRAP_SERVER" "$host:9092"; do
   export QUORATE_BOOTSTRAP_SERVER=$server
   refused TLS put color red
-  [ "$(quorate get color --command-config alice.properties)" = blue ] || fail "the value is wrong"
+  value=$(quorate get alice/color --command-config alice/client.properties)
+  [ "$value" = blue ] || fail "the value is wrong"
 done
-refused AUTHORIZATION_FAILED acl add 'allow ALL topic * User:bob' --command-config alice.properties
-# The nodes cannot write to users.txt, so this change succeeds only if the log stores the users.
-echo 'a new password' | quorate user add admin --command-config admin.properties
+export QUORATE_COMMAND_CONFIG=alice/client.properties
+refused AUTHORIZATION_FAILED acl add 'allow ALL topic * User:bob'
 echo 'all checks passed'

@@ -49,7 +49,7 @@ const RUN: &[(&str, &str)] = &[
     ("docs/expiry.md", "Give a key a time to live"),
     ("docs/expiry.md", "Switch expiry on"),
     // tests/host/secured_examples.rs runs these two.
-    (DEPLOY, "Deploy a secured quorum"),
+    (DEPLOY, "Start the voters"),
     (DEPLOY, "Add a user"),
     ("docs/monitoring.md", "Why are commits slow?"),
     (SETUP, "Set up a quorum"),
@@ -88,7 +88,6 @@ const RUN: &[(&str, &str)] = &[
     (EXISTING, "Recover from the loss of a majority"),
 ];
 
-const PLATFORM: &str = "needs the platform: tests/host/secured_examples.rs uses a stand-in";
 const TAKES_TIME: &str = "needs a history: tests/quorum/archives.rs runs these commands on one";
 const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
 
@@ -111,7 +110,12 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     (HELM, "Replace a volume or a host", ON_KUBERNETES),
     (HELM, "Enlarge the volumes", ON_KUBERNETES),
     (HELM, "Grow and shrink", ON_KUBERNETES),
-    (HELM, "TLS and logins", ON_KUBERNETES),
+    (HELM, "The secret", ON_KUBERNETES),
+    (HELM, "Add a user", ON_KUBERNETES),
+    (HELM, "Replace the secret", ON_KUBERNETES),
+    (HELM, "A lost secret", ON_KUBERNETES),
+    (HELM, "Close an open release", ON_KUBERNETES),
+    (HELM, "Your own CA", ON_KUBERNETES),
     (HELM, "Continuous backup", ON_KUBERNETES),
     (HELM, "Restore", ON_KUBERNETES),
     (
@@ -159,9 +163,6 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "A map of KIP-595",
         "takes a release build of the simulator",
     ),
-    (DEPLOY, "Secured quorum with systemd", PLATFORM),
-    (DEPLOY, "Secured quorum with Compose", PLATFORM),
-    (DEPLOY, "Secured quorum on Kubernetes", PLATFORM),
     ("docs/etcd.md", "etcd's API", ETCD),
     ("docs/etcd.md", "Run three members", ETCD),
     ("docs/etcd-backup.md", "Backups of `quorate-etcd`", ETCD),
