@@ -9,8 +9,8 @@ use crate::measure::table::{self, decimal};
 const INTRODUCTION: &str = "\
 # Security
 
-This page compares a quorum with a secret to an open one. All its connections use TLS 1.3. Its client
-logs in as a user who may write under 1,000 key prefixes, so the leader checks the key of each record.\n\n";
+This page compares a quorum with a secret to an open one. All its connections use TLS 1.3. Its
+client logs in as a user who may write under 1,000 key prefixes, so the leader checks each key.\n\n";
 
 const METHOD: &str = "\
 Both quorums get the same work in turns. A ratio is the median of the ratios of all rounds. The

@@ -11,7 +11,7 @@ const PAGE_HEADER: &str = "\
 A node needs no configuration file. The flags of `quorate start` give it an id, a data directory and
 its addresses, and all other settings have defaults:
 
-    quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
+    quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --secret quorum.secret
 
 This page explains how to change a setting, and then lists the settings in three tiers:
 

@@ -37,6 +37,7 @@ mod metrics;
 mod outlet;
 mod pages;
 pub mod passwords;
+mod peer_admission;
 pub mod peer_port;
 mod peer_probe;
 pub mod port;

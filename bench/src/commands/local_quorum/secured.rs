@@ -1,5 +1,5 @@
-//! The `secured` benchmark, which alternates the same workload between an open quorum and one with a
-//! secret, where the writer is a user whom ACLs confine to key prefixes.
+//! The `secured` benchmark, which alternates the same workload between an open quorum and one with
+//! a secret, where the writer is a user whom ACLs confine to key prefixes.
 
 use crate::clients::leader::{self, Leader};
 use crate::clients::{TOPIC, load, reader};

@@ -3,7 +3,7 @@
 
 use super::call::{BudgetedResponse, Call};
 use super::tokens::TokenProvider;
-use super::{kv, peer_port};
+use super::{kv, peer_admission};
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
     AuthStatusResponse, Empty, LoginRequest, LoginResponse, Name, PasswordRequest, Permission,
@@ -37,10 +37,10 @@ async fn read_current_auth(call: &Call) -> Result<Auth> {
 
 pub async fn enable(call: &Call, _: Empty) -> Result<BudgetedResponse> {
     if !read_current_auth(call).await?.is_enabled {
-        peer_port::check_no_member_is_exposed(&call.member).await?;
+        peer_admission::check_no_member_is_exposed(&call.member).await?;
     }
     let response = propose_auth_change(call, |change| change.enable = true).await;
-    peer_port::update_admission(&call.member);
+    peer_admission::update_admission(&call.member);
     response
 }
 

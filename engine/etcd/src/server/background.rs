@@ -2,7 +2,7 @@
 //! and auto-compaction.
 
 use super::member::{HealthState, Member};
-use super::{lease_ages, members, memory, pages, peer_port, renewals, voters};
+use super::{lease_ages, members, memory, pages, peer_admission, renewals, voters};
 use crate::api::messages::Revision;
 use crate::state::ids::member_id;
 use crate::state::life_cycle::MemberPhase;
@@ -129,7 +129,7 @@ async fn monitor_leader_and_health(member: Arc<Member>) {
             warn_of_pending_voters(&member);
         }
         let listed = members::local_member_list(&member);
-        peer_port::update_admission(&member);
+        peer_admission::update_admission(&member);
         if published.as_ref() != Some(&listed) {
             pages::publish_peer_port_pages(&member, listed.clone());
             published = Some(listed);

@@ -80,7 +80,7 @@ pub fn publish_peer_port_pages(member: &Member, listed: Vec<MemberInfo>) {
         ("/members", listed),
         ("/version", version_json()),
         (
-            super::peer_port::EXPOSED_PAGE,
+            super::peer_admission::EXPOSED_PAGE,
             member.peer_port.is_exposed.to_string(),
         ),
     ]);

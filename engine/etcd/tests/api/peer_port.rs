@@ -3,12 +3,12 @@
 use crate::common::assert_has;
 use crate::common::members::Members;
 use crate::users::{start_with_auth, with_auth};
-use quorate_client::{ClientBuilder, ClientOptions, ClientSecurity, ListenerKind};
+use quorate_client::{ClientBuilder, ClientOptions, ClientSecurity, ListenerKind, Offset};
 use quorate_security::SecretFile;
 use std::fs;
 use std::time::Duration;
 
-/// Returns whether a tool gets the log's end from the peer port of member 0.
+/// Returns whether a tool gets records from the peer port of member 0.
 fn serves_tool(members: &Members, security: ClientSecurity) -> bool {
     let bootstrap = [("127.0.0.1".to_owned(), members.port(100))];
     let options = ClientOptions {
@@ -17,15 +17,15 @@ fn serves_tool(members: &Members, security: ClientSecurity) -> bool {
     };
     let builder: ClientBuilder =
         quorate_client::Client::builder(&bootstrap, ListenerKind::Controller);
-    let described = quorate_client::run(async {
+    let fetched = quorate_client::run(async {
         let mut client = builder
             .options(options)
             .security(security)
             .connect()
             .await?;
-        client.describe_quorum().await
+        client.fetch(Offset(0), 0, 1 << 20).await
     });
-    described.expect("a loop").is_ok()
+    fetched.expect("a loop").is_ok()
 }
 
 #[test]

@@ -310,26 +310,26 @@ fn acl_import_fails_if_files_differ_or_a_node_would_be_locked_out() -> TestResul
         &["Add: allow CLUSTER_ACTION cluster * User:localhost"],
     );
     let right = "allow CLUSTER_ACTION cluster * User:localhost";
-    command(&secured, &["acl", "add", right], "").expect_success();
-    let set_rules = |rules: &str, words: &str| -> TestResult {
+    let set_rules = |id: i32, rules: &str, words: &str| -> TestResult {
         write(
             &secured,
-            2,
+            id,
             &format!("allow ALL cluster * localhost\n{right}\n{rules}"),
         )?;
-        secured.voters.signal(2, Signal::HUP)?;
-        secured.voters.wait_for_log(2, &[words]);
+        secured.voters.signal(id, Signal::HUP)?;
+        secured.voters.wait_for_log(id, &[words]);
         Ok(())
     };
     let long = format!(
         "allow READ topic * a{0}\nallow READ topic * b{0}\n",
         "x".repeat(2000)
     );
-    set_rules(&long, "4 rules")?;
+    set_rules(1, "", "2 rules")?;
+    set_rules(2, &long, "4 rules")?;
     assert_refused(&try_switch(), &["the limit is 1024"]);
-    set_rules("allow READ topic * eve\n", "3 rules")?;
+    set_rules(2, "allow READ topic * eve\n", "3 rules")?;
     assert_refused(&try_switch(), &["the voters differ", "[1]", "[2]"]);
-    command(&secured, &["acl", "add", "allow READ topic * eve"], "").expect_success();
+    set_rules(1, "allow READ topic * eve\n", "3 rules")?;
     // The switch also refuses an edit that the node has not loaded yet.
     let rules_of_two = secured.voters.data_dir(2).join("acls.txt");
     let loaded = fs::read_to_string(&rules_of_two)?;
@@ -362,7 +362,7 @@ fn acl_import_fails_if_files_differ_or_a_node_would_be_locked_out() -> TestResul
     let file = dir.join("users.txt").display().to_string();
     let by_file = quorate(&["user", "remove", USER, "--file", &file], "", WAIT_TIMEOUT);
     assert_refused(&by_file, &["keeps users and ACLs in its log"]);
-    set_rules("", "differ in ACL `allow READ topic * User:eve`")?;
+    set_rules(2, "", "differ in ACL `allow READ topic * User:eve`")?;
     secured.voters.append("it replicates\n")?;
     assert_refused(&try_switch(), &["nothing was imported", "Node 2"]);
 

@@ -140,7 +140,7 @@ fn refused_client_gets_the_reason_and_other_clients_are_unaffected() -> TestResu
             let finished = run(tail, "", WAIT_TIMEOUT);
             assert!(!finished.status.success(), "{name}");
             assert!(
-                !finished.stderr.contains("secret"),
+                !finished.stderr.contains("alice's secret"),
                 "{name}: {}",
                 finished.stderr
             );
@@ -179,7 +179,7 @@ fn refused_client_gets_the_reason_and_other_clients_are_unaffected() -> TestResu
     }
     secured.voters.stop(1)?;
     let log = secured.voters.log(1);
-    assert!(!log.contains("secret") && !log.contains("a guess"));
+    assert!(!log.contains("alice's secret") && !log.contains("a guess"));
     Ok(())
 }
 

@@ -54,9 +54,12 @@ impl Replica {
             Some(tables) => !is_import_complete(tables),
             None => log.data_end <= Offset(0),
         };
+        // The voters of `quorate dev` are formatted, so they do not bootstrap.
+        let is_established_trial =
+            self.has_voters_of_this_release && self.raft.high_watermark().is_some();
         self.initial_condition_settings.is_some()
             && self.raft.role() == Role::Leader
-            && self.raft.took_part_in_bootstrap()
+            && (self.raft.took_part_in_bootstrap() || is_established_trial)
             && self.raft.has_voters_in_log()
             && self.derived_state().is_some_and(is_blank)
     }

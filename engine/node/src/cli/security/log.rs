@@ -1,6 +1,6 @@
 //! Changes users and ACL rules that are stored in the log, and migrates them there from files.
 
-use super::nodes::{discover_nodes, list_from_any_node};
+use super::nodes::{QuorumNodes, discover_nodes, list_from_any_node};
 use crate::cli::CliError;
 use crate::cli::advice::join_errors;
 use crate::cli::args::{Bootstrap, BootstrapAddresses};
@@ -16,10 +16,16 @@ use quorate_security::SecurityError;
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 /// The timeout for importing users and ACL rules into the log. Large files need many commits.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long a voter that has just restarted may refuse logins, while it asks the others for the
+/// files that they have.
+const RESTARTED_NODE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `call` with a client connected to the leader. The timeout is the longer of `deadline` and
 /// the default.
@@ -64,17 +70,31 @@ fn fetch_node_access_status(address: &(String, u16)) -> Result<AccessStatus, Sec
     status.ok_or_else(|| SecurityError::new("the node is not secured"))
 }
 
+fn wait_for_node_access_status(
+    nodes: &QuorumNodes,
+    id: NodeId,
+    deadline: Instant,
+) -> Result<AccessStatus, SecurityError> {
+    loop {
+        let status = nodes
+            .verified_address(id)
+            .and_then(fetch_node_access_status);
+        if status.is_ok() || Instant::now() >= deadline {
+            return status;
+        }
+        thread::sleep(RETRY_INTERVAL);
+    }
+}
+
 /// Returns the checksum of the voters' users and ACL files. Fails unless all voters respond, agree,
 /// and are ready to migrate.
 fn agreed_access_files_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     let nodes = discover_nodes(bootstrap, true)?;
     let mut faults: Vec<String> = nodes.incomplete_reason.iter().cloned().collect();
     let mut checksums: BTreeMap<i64, Vec<NodeId>> = BTreeMap::new();
+    let deadline = Instant::now() + RESTARTED_NODE_TIMEOUT;
     for &id in &nodes.voters {
-        match nodes
-            .verified_address(id)
-            .and_then(fetch_node_access_status)
-        {
+        match wait_for_node_access_status(&nodes, id, deadline) {
             Err(error) => faults.push(format!("node {id}: {error}")),
             Ok(status) => {
                 faults.extend(status.obstacle.map(|why| format!("node {id}: {why}")));

@@ -18,7 +18,7 @@ fn replace_secret(workstation: &mut Machine, voters: &mut [Machine], start: &str
         workstation.run(step);
         share_secret(workstation, voters);
         for voter in &mut *voters {
-            let loads = |voter: &Machine| voter.log().matches("reloaded").count();
+            let loads = |voter: &Machine| voter.log().matches("loaded certificates").count();
             let before = loads(voter);
             // Reload the file now instead of within ten seconds.
             voter.servers[0].signal(Signal::HUP).expect("a server");

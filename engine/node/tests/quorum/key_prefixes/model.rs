@@ -220,7 +220,9 @@ fn random_rules_and_requests_agree_with_a_model_by_the_bytes_on_the_wire() -> Te
 fn prefixes_permit_no_other_request_than_describe_on_the_topic_does() -> TestResult {
     let quorum = start()?;
     let port = quorum.address(1).1;
-    let by_key = [
+    // DescribeCluster needs no permission, and shows the changing end of the log.
+    let skipped = [
+        ApiKey::DescribeCluster,
         ApiKey::Produce,
         ApiKey::InitProducerId,
         ApiKey::Fetch,
@@ -229,7 +231,7 @@ fn prefixes_permit_no_other_request_than_describe_on_the_topic_does() -> TestRes
     let responses = |rule: &str| {
         quorum.as_admin(&["acl", "add", rule]);
         let apis = ListenerKind::Client.apis().iter().map(|(api, _)| *api);
-        let responses = Vec::from_iter(apis.filter(|api| !by_key.contains(api)).map(|api| {
+        let responses = Vec::from_iter(apis.filter(|api| !skipped.contains(api)).map(|api| {
             let response = connect(port).and_then(|mut client| client.ask(&ApiRequest::empty(api)));
             format!("{api}: {:?}", response.ok())
         }));

@@ -144,6 +144,10 @@ impl Guard {
             LockoutStatus::Locked(..)
             | LockoutStatus::Unguarded(_)
             | LockoutStatus::Unauthenticated(_) => self.lockout_reason().unwrap_or_default(),
+            LockoutStatus::Unsure if self.settings.secret_file.is_some() => {
+                "this node does not have the quorum's users yet. Try again when it has a leader"
+                    .to_owned()
+            }
             LockoutStatus::Unsure => format!(
                 "this node lacks {}, and does not know yet what the other voters have. Try again \
                  when the quorum has a leader",
