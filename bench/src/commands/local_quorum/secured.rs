@@ -89,11 +89,14 @@ type MeasureFn = fn(&Leader, f64) -> Outcome<f64>;
 fn add_confined_user(quorum: &Quorum, secret: &Path, dir: &Path) -> Outcome<ClientSecurity> {
     let administer = |words: &[&str], more: Vec<String>| {
         let mut command = Command::new(quorum.program());
-        command.current_dir(dir).args(words).args(more);
+        command.args(words).args(more);
         command.args(["--bootstrap-server", &quorum.servers().join(",")]);
         capture_stdout(command.arg("--secret").arg(secret))
     };
-    administer(&["user", "add", "writer", "--save", "."], Vec::new())?;
+    administer(
+        &["user", "add", "writer", "--save", &dir.to_string_lossy()],
+        Vec::new(),
+    )?;
     let rules = (0..PREFIXES).map(|team| format!("allow WRITE keys:team-{team}/ * User:writer"));
     administer(
         &["acl", "add", "allow READ topic * User:writer"],

@@ -3,12 +3,12 @@
 use crate::common::assert_has;
 use crate::common::members::Members;
 use crate::users::{start_with_auth, with_auth};
-use quorate_client::{ClientBuilder, ClientOptions, ClientSecurity, ListenerKind, Offset};
+use quorate_client::{ClientBuilder, ClientOptions, ClientSecurity, ListenerKind};
 use quorate_security::SecretFile;
 use std::fs;
 use std::time::Duration;
 
-/// Returns whether a tool gets records from the peer port of member 0.
+/// Returns whether the peer port of member 0 answers the request with which a backup begins.
 fn serves_tool(members: &Members, security: ClientSecurity) -> bool {
     let bootstrap = [("127.0.0.1".to_owned(), members.port(100))];
     let options = ClientOptions {
@@ -17,15 +17,15 @@ fn serves_tool(members: &Members, security: ClientSecurity) -> bool {
     };
     let builder: ClientBuilder =
         quorate_client::Client::builder(&bootstrap, ListenerKind::Controller);
-    let fetched = quorate_client::run(async {
+    let settings = quorate_client::run(async {
         let mut client = builder
             .options(options)
             .security(security)
             .connect()
             .await?;
-        client.fetch(Offset(0), 0, 1 << 20).await
+        client.log_settings().await
     });
-    fetched.expect("a loop").is_ok()
+    settings.expect("a loop").is_ok()
 }
 
 #[test]

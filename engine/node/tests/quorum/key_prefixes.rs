@@ -181,7 +181,7 @@ fn librdkafka_stays_within_its_keys_and_groups() -> TestResult {
     quorum.add_user("billing", &[]);
     quorum.add_user("bill", &["--keys", "bill/"]);
     quorum.as_admin(&["acl", "add", "allow READ topic * User:*"]);
-    for codec in ["none", "gzip", "lz4"] {
+    for codec in ["none", "snappy", "lz4"] {
         let mut config = quorum.librdkafka("bill")?;
         let producer: BaseProducer = config.set("compression.type", codec).create()?;
         for key in [format!("bill/{codec}"), format!("billing/{codec}")] {
@@ -197,7 +197,7 @@ fn librdkafka_stays_within_its_keys_and_groups() -> TestResult {
     let mut start = TopicPartitionList::new();
     start.add_partition_offset(TOPIC, 0, Offset::Beginning)?;
     reader.assign(&start)?;
-    for codec in ["none", "gzip", "lz4"] {
+    for codec in ["none", "snappy", "lz4"] {
         let record = reader.poll(WAIT_TIMEOUT).expect("a record")?;
         assert_eq!(record.key(), Some(format!("bill/{codec}").as_bytes()));
     }

@@ -271,3 +271,29 @@ fn load_peer_client_security(
 pub fn load_node_client_security(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
     Ok(Listeners::load(settings, &Files::default())?.peer_client_security)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::Endpoint;
+
+    #[test]
+    fn certificate_from_a_secret_is_due_for_renewal_after_half_a_day_in_either_direction() {
+        let secret = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&secret, SecretFile::generate().to_text()).unwrap();
+        let settings = NodeSettings {
+            listeners: vec![ListenerSettings {
+                name: "CONTROLLER".to_owned(),
+                kind: ListenerKind::Controller,
+                protocol: Protocol::Ssl,
+                advertised: Endpoint::new("one.example", 9093),
+            }],
+            secret_file: Some(secret.path().to_owned()),
+            ..NodeSettings::default()
+        };
+        let loaded = Listeners::load(&settings, &Files::default()).unwrap();
+        for (hours, is_due) in [(-13, true), (0, false), (11, false), (13, true)] {
+            assert_eq!(loaded.needs_renewal(now_s() + hours * 3600), is_due);
+        }
+    }
+}
