@@ -29,6 +29,10 @@ const READ_SIZE_MARGIN_BYTES: usize = 4 * BLOCK_BYTES;
 /// read-ahead.
 pub const LARGE_READ_BYTES: usize = 512 << 10;
 
+/// The most that a small read fetches at once when its batch turns out to be large. Its caller
+/// waits for one record, and each step would add the disk's latency.
+const BATCH_READ_BYTES_MAX: usize = 1 << 20;
+
 /// The size of the reusable read buffer: one huge page, enough for the largest default Kafka batch.
 const REUSED_READ_BUFFER_BYTES: usize = 2 << 20;
 
@@ -119,9 +123,9 @@ impl ReadPlan {
     /// result is empty only if that batch ends past `end_offset`.
     ///
     /// # Errors
-    /// Returns `Gone` if the segment no longer contains the offset, `Corrupt` if a batch up to the
-    /// first requested one has a wrong CRC, offset or epoch, and `Storage` on an I/O error. A
-    /// concurrent truncation can cause any of these.
+    /// Returns `Gone` if the segment no longer contains the offset, `Corrupt` if the first
+    /// requested batch or the way to it has a wrong CRC, offset or epoch, and `Storage` on an I/O
+    /// error. A concurrent truncation can cause any of these.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
         let mut once = ReadState {
             read_buffer: Some(AlignedBuf::zeroed(0)),
@@ -211,10 +215,15 @@ impl ReadPlan {
         let first = self.seek_to_start_batch(disk, &mut scanner);
         // The look-up may have shortened the step.
         scanner.set_read_size(step);
+        if step < READ_BUFFER_BYTES {
+            scanner.set_batch_read_size(BATCH_READ_BYTES_MAX);
+        }
         let start = scanner.position();
-        let mut next = self.copy_batches(&mut scanner, first, out, go_on);
+        let first_needed = self.skip_large_batch(&mut scanner, first);
+        let mut next = self.copy_batches(&mut scanner, first_needed, out, go_on);
         if matches!(next, Err(ReadError::Corrupt { .. })) {
-            // Without a journal, the segment may have been completed and sealed meanwhile.
+            // Without a journal, the segment may have been completed and sealed meanwhile. This
+            // attempt also checks a skipped batch, whose length may be the damage.
             scanner.overlay(self.unplaced_batches(&file).unwrap_or_default(), u64::MAX);
             scanner.seek(start);
             next = self.copy_batches(&mut scanner, first, out, go_on);
@@ -232,6 +241,26 @@ impl ReadPlan {
     pub(crate) fn unplaced_batches(&self, file: &impl DiskFile) -> Option<UnplacedBatches> {
         let found = read_unplaced_batches(file, Some(self.segment_base_offset), self.end_position);
         found.map(|(unplaced, _)| unplaced)
+    }
+
+    /// Skips the batch at offset `next` by its header if it is large and ends before the requested
+    /// offset, as the batch of an index entry usually does. Returns the scanner's new offset.
+    fn skip_large_batch<F: DiskFile>(
+        &self,
+        scanner: &mut BatchScanner<&F>,
+        next: Offset,
+    ) -> Offset {
+        match scanner.peek() {
+            Ok(Some(header))
+                if header.size > READ_SIZE_MARGIN_BYTES
+                    && header.end_offset() <= self.start_offset
+                    && self.check_offset_and_epoch(&header, next).is_ok() =>
+            {
+                scanner.seek(scanner.position() + header.size as u64);
+                header.end_offset()
+            }
+            _ => next,
+        }
     }
 
     /// Copies batches to `out` and returns the offset after them. The scanner must be at offset
@@ -326,13 +355,13 @@ impl ReadPlan {
         let index = disk.open(&path, OpenMode::Read).ok()?;
         let entry = find_entry(&index, self.segment_base_offset, self.start_offset).ok()??;
         scanner.seek(entry.position);
-        let header = match scanner.next() {
+        let header = match scanner.peek() {
             // A long read also fails at a bad block far after the entry.
             Err(ScanError::Io(_)) => {
                 scanner.set_read_size(READ_SIZE_MARGIN_BYTES);
-                scanner.next().ok()??.header
+                scanner.peek().ok()??
             }
-            batch => batch.ok()??.header,
+            header => header.ok()??,
         };
         (header.last_offset() == entry.last_offset).then_some((header.base_offset, entry.position))
     }

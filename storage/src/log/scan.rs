@@ -46,6 +46,8 @@ pub(crate) struct BatchScanner<R> {
     buffered_bytes: usize,
     /// The maximum size of a single read.
     read_bytes_max: usize,
+    /// The size up to which one read may fetch the rest of a batch, even above that maximum.
+    batch_read_bytes_max: usize,
     /// A memory map that, if present, is used instead of `buffer`.
     mmap: Option<ReadOnlyMmap>,
     should_mmap: bool,
@@ -93,6 +95,7 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
             buffer_file_position: 0,
             buffered_bytes: 0,
             read_bytes_max: usize::MAX,
+            batch_read_bytes_max: 0,
             mmap: None,
             should_mmap: false,
             unplaced: UnplacedBatches::default(),
@@ -102,6 +105,13 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
     /// Limits each disk read to `bytes`, rounded up to whole blocks.
     pub(crate) fn set_read_size(&mut self, bytes: usize) {
         self.read_bytes_max = bytes.max(1).next_multiple_of(BLOCK_BYTES);
+        self.batch_read_bytes_max = 0;
+    }
+
+    /// Lets one read fetch up to `bytes` of a batch whose size is known, until the next call of
+    /// [`Self::set_read_size`].
+    pub(crate) fn set_batch_read_size(&mut self, bytes: usize) {
+        self.batch_read_bytes_max = bytes.next_multiple_of(BLOCK_BYTES);
     }
 
     /// Reads the file anew from now on, as if `unplaced` were in their place, and not past `limit`.
@@ -240,10 +250,15 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
         } else {
             self.buffer.copy_within(kept, 0);
         }
-        while self.buffered_bytes < (self.position - start) as usize + count {
+        let needed = (self.position - start) as usize + count;
+        while self.buffered_bytes < needed {
+            let missing = (needed - self.buffered_bytes).next_multiple_of(BLOCK_BYTES);
+            let step = missing
+                .min(self.batch_read_bytes_max)
+                .max(self.read_bytes_max);
             let at = start + self.buffered_bytes as u64;
             let free = &mut self.buffer[self.buffered_bytes..];
-            let step = free.len().min(self.read_bytes_max);
+            let step = free.len().min(step);
             // Not up to the end of the file: a segment that is sealed meanwhile ends at the limit.
             let wanted = (self.end_position - at).min(step as u64) as usize;
             read_blocks(&*self.file, &mut free[..step], at, wanted)?;

@@ -97,6 +97,19 @@ fn large_batches_are_read_once_in_steps_of_256_kib() {
 }
 
 #[test]
+fn one_record_costs_a_read_for_each_header_and_one_for_the_rest_of_its_batch() {
+    let mut driver = open(&SimDisk::new(), config(16 << 20)).unwrap();
+    let written = driver.fill(1, 5, 1_000_000);
+    for (offset, batch) in (0..).zip(bytes_of(&written)) {
+        let plan = driver.index.plan(Offset(offset), 1, Offset(5)).unwrap();
+        let (.., before) = driver.disk.counts();
+        assert!(plan.run(&driver.disk).unwrap() == batch);
+        let reads = driver.disk.counts().2 - before;
+        assert!((2..=3).contains(&reads), "{reads} reads at {offset}");
+    }
+}
+
+#[test]
 fn only_large_consumer_reads_may_be_deferred() {
     let (driver, _) = three_segments();
     let from = Offset(0);
