@@ -283,7 +283,7 @@ impl ConsumerFetches {
     fn serve_ready_fetches(&mut self, cx: &mut Context) {
         // The read that the last response came from.
         let mut last = None;
-        while let Some(mut reader) = self.ready_fetches.next_turn(cx.now.instant, cx.replica) {
+        while let Some(mut reader) = self.ready_fetches.next_turn(cx.replica) {
             let read = reader.shareable_read_params();
             let responses = cx.responses.len();
             if read.is_some()

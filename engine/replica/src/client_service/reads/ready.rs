@@ -6,9 +6,8 @@
 //! reader reads the log only at its turn. If it waits through several commits, one response carries
 //! all of them, and the cost of readers stops growing with the rate of commits.
 //!
-//! The share follows the time between commits. Frequent commits would each wait for a share, so it
-//! is small. Rare ones leave time for large shares, which reach the readers sooner, because the
-//! loop then sends before it receives their next Fetches. A few readers are served with the commit.
+//! The share does not grow with the time between commits, because a slow commit would then make the
+//! next one slower. A few readers are served with the commit.
 //!
 //! Every iteration serves at least one reader, and the loop does not sleep for long while any is
 //! ready, so none starves.
@@ -19,19 +18,11 @@ use crate::replica::Replica;
 use quorate_raft::{Instant, Role};
 use std::collections::VecDeque;
 
-/// The number of readers up to which an iteration serves them all.
+/// The most readers that an iteration serves.
 const FEW_READERS: usize = 16;
 
-const SHARE_MIN: usize = 4;
-const SHARE_MAX: usize = 192;
-
-/// The time between commits for which a share grows by one reader. A reader takes about a tenth of
-/// this time, so a share delays an append by about a tenth of the time between commits at most.
-const COMMIT_INTERVAL_PER_READER_NS: u64 = 50_000;
-
-/// The factor by which the share shrinks while a commit is under way, which needs several
-/// iterations.
-const COMMITTING_DIVISOR: usize = 4;
+/// The readers of an iteration while a commit is under way, which needs several iterations.
+const COMMITTING_SHARE: usize = 4;
 
 /// The time between commits below which the loop pauses between shares unless other work arrives.
 /// A loop that never sleeps keeps its CPU from the threads that the commit needs.
@@ -85,8 +76,8 @@ impl ReadyFetches {
     }
 
     /// Returns the reader whose turn it is, unless the iteration has used its share.
-    pub(super) fn next_turn(&mut self, now: Instant, replica: &Replica) -> Option<ConsumerFetch> {
-        if self.queue.is_empty() || self.used_turns >= self.share(now, replica) {
+    pub(super) fn next_turn(&mut self, replica: &Replica) -> Option<ConsumerFetch> {
+        if self.queue.is_empty() || self.used_turns >= self.share(replica) {
             return None;
         }
         self.used_turns += 1;
@@ -112,19 +103,13 @@ impl ReadyFetches {
         self.commit_interval_ns.max(quiet_ns)
     }
 
-    fn share(&self, now: Instant, replica: &Replica) -> usize {
-        if self.used_turns + self.queue.len() <= FEW_READERS {
-            return FEW_READERS;
+    fn share(&self, replica: &Replica) -> usize {
+        let are_few = self.used_turns + self.queue.len() <= FEW_READERS;
+        if !are_few && (self.is_share_of_commit || is_committing(replica)) {
+            COMMITTING_SHARE
+        } else {
+            FEW_READERS
         }
-        if self.is_share_of_commit {
-            return SHARE_MIN;
-        }
-        let readers = self.expected_commit_interval_ns(now) / COMMIT_INTERVAL_PER_READER_NS;
-        let mut share = readers.min(SHARE_MAX as u64) as usize;
-        if is_committing(replica) {
-            share /= COMMITTING_DIVISOR;
-        }
-        share.max(SHARE_MIN)
     }
 }
 

@@ -151,14 +151,14 @@ fn thousand_readers_take_turns_and_get_several_commits_in_one_response() {
 }
 
 #[test]
-fn share_grows_with_the_time_between_commits() {
-    for (interval_ms, share) in [(0, 4), (1, 20), (5, 100), (100, 192)] {
+fn share_does_not_grow_with_the_time_between_commits() {
+    for interval_ms in [0, 1, 5, 100] {
         let mut leader = Leader::new();
         (1..=1000).for_each(|connection| leader.fetch(connection, 2, None));
         leader.settle();
         leader.0.now.instant = leader.0.now.instant.plus_ms(interval_ms);
         assert_eq!(leader.put(&[b"key"], b"").len(), 4);
-        assert_eq!(leader.run_iteration().len(), share);
+        assert_eq!(leader.run_iteration().len(), 16);
         let pauses = leader.0.member.service.next_reader_share_at() > Some(leader.0.now.instant);
         assert_eq!(pauses, interval_ms == 0);
     }
@@ -171,8 +171,8 @@ fn readers_whose_waits_end_together_take_turns_and_stop_counting_later() {
     (501..=1000).for_each(|connection| leader.fetch(connection, 2, Some(b"app/")));
     leader.settle();
     leader.0.now.instant = leader.0.now.instant.plus_ms(FETCH_WAIT_MS);
-    assert_eq!(leader.run_iteration().len(), 192);
-    assert_eq!(leader.settle().len(), 1000 - 192);
+    assert_eq!(leader.run_iteration().len(), 16);
+    assert_eq!(leader.settle().len(), 1000 - 16);
     leader.0.advance_time(5_000);
     assert_eq!(leader.0.member.service.reader_stats().reader_count(), 0);
 }
