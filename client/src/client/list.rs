@@ -121,7 +121,7 @@ impl Client {
     /// Lists like [`Self::list`], but only a page of the entries, or only their keys.
     ///
     /// Each page is a snapshot of its own. A key that exists during all calls appears exactly once.
-    /// The server scans the whole prefix for each page, so prefer few large pages.
+    /// If keys were written out of order, each page costs about a whole list, so prefer large ones.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {

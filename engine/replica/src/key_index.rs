@@ -12,6 +12,7 @@ mod key_summary;
 mod log_parts;
 pub(crate) mod preview;
 pub(crate) mod saved;
+pub(crate) mod wanted_keys;
 
 use batch_keys::{BatchKeys, KeyChange, KeyHash};
 use expiring::{ExpiringValue, ExpiringValues};
@@ -22,6 +23,7 @@ use log_parts::{BASE_MEMORY_BUDGET_BYTES, LogPartIndex};
 use quorate_raft::Offset;
 use std::collections::VecDeque;
 use std::ops::Range;
+use wanted_keys::WantedKeys;
 
 /// Number of hash table shards. Each resizes separately, so that rehashing never stalls the loop
 /// for long.
@@ -121,11 +123,11 @@ impl KeyIndex {
         self.log_part_index.live_offsets_from(from)
     }
 
-    /// Returns the next slice at or after `from` that may have a live value with `prefix`.
+    /// Returns the next slice at or after `from` that may have a wanted live value.
     pub(crate) fn next_slice_to_scan(
         &self,
         from: Offset,
-        prefix: &[u8],
+        wanted: WantedKeys<'_>,
         bytes_max: usize,
     ) -> SliceToScan {
         let unindexed = SliceToScan {
@@ -134,20 +136,20 @@ impl KeyIndex {
         };
         let found = self
             .log_part_index
-            .next_slice_to_scan(from, prefix, bytes_max);
+            .next_slice_to_scan(from, wanted, bytes_max);
         found.unwrap_or(unindexed)
     }
 
-    /// Returns the first ranges within `offsets` that may have a live value with `prefix`, about
+    /// Returns the first ranges within `offsets` that may have a wanted live value, about
     /// `bytes_max` in all. There is no such value before or between them.
     pub(crate) fn next_ranges_to_scan(
         &self,
         offsets: Range<Offset>,
-        prefix: &[u8],
+        wanted: WantedKeys<'_>,
         bytes_max: usize,
     ) -> Vec<Range<Offset>> {
         self.log_part_index
-            .next_ranges_to_scan(offsets, prefix, bytes_max)
+            .next_ranges_to_scan(offsets, wanted, bytes_max)
     }
 
     /// Applies some `changes` of `batch`, whose base offset is `base`.

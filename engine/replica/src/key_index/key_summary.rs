@@ -6,6 +6,7 @@
 //! length that it shares with the previous one, and only its remaining bytes. A long common prefix
 //! therefore costs its length once, and random keys behind it remain distinct.
 
+use super::wanted_keys::WantedKeys;
 use bytes::{Buf, BufMut};
 use std::ops::Range;
 
@@ -168,6 +169,29 @@ impl KeyPrefixSummary {
         let ranks = examined - 1..examined + further.count();
         *steps += ranks.end;
         ranks
+    }
+
+    /// Calls `on_rank` for each stem whose keys may be `wanted`. If keys are written in order, the
+    /// common prefix alone rules out nearly all summaries.
+    pub(super) fn for_each_wanted_rank(
+        &self,
+        wanted: WantedKeys<'_>,
+        steps: &mut usize,
+        mut on_rank: impl FnMut(usize),
+    ) {
+        let common = (self.entries(0).next()).map(|(_, first)| &first[..self.common_prefix_length]);
+        if !common.is_some_and(|common| wanted.may_begin_with(common)) {
+            return;
+        }
+        let mut stem = Vec::new();
+        for (rank, (shared, suffix)) in self.entries(0).enumerate() {
+            *steps += 1;
+            stem.truncate(shared);
+            stem.extend_from_slice(suffix);
+            if wanted.may_begin_with(&stem) {
+                on_rank(rank);
+            }
+        }
     }
 
     /// Returns whether one of `entries` matches `prefix`, and adds the consumed ones to `steps`.

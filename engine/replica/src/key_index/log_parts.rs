@@ -2,9 +2,9 @@
 //!
 //! The values are divided into parts of consecutive offsets. Each part has the offsets of its live
 //! values, and a summary of their keys (`key_summary.rs`). A list reads the live values of a part
-//! only if the summary may match its prefix. A part whose values have all been overwritten or
-//! deleted is forgotten, and tombstones are not recorded at all. A list never receives a value that
-//! was already dead when the list began, so it needs no tombstone from before that moment.
+//! only if the summary may match its prefix and its page. A part whose values have all been
+//! overwritten or deleted is forgotten, and tombstones are not recorded at all. A list never
+//! receives a value that was already dead when the list began, so it needs no earlier tombstone.
 //!
 //! A new part also has a byte for each value that tells which stem of the summary covers its key,
 //! so a list reads only the matching values. These *stem ranks* are optional. The saved index lacks
@@ -16,6 +16,7 @@
 //! such parts with their successors.
 
 use super::key_summary::{KeyBuffer, KeyPrefixSummary};
+use super::wanted_keys::WantedKeys;
 use quorate_raft::Offset;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -93,8 +94,18 @@ impl LogPart {
         }
     }
 
-    /// Returns the ranks of the stems that match `prefix`, or `None` if no stem does.
-    fn matching_ranks(&self, prefix: &[u8], steps: &mut usize) -> Option<RankSet> {
+    /// Returns the ranks of the stems that may be wanted, or `None` if no stem is.
+    fn matching_ranks(&self, wanted: WantedKeys<'_>, steps: &mut usize) -> Option<RankSet> {
+        if wanted.has_bounds() {
+            let mut ranks = None;
+            self.key_summary
+                .for_each_wanted_rank(wanted, steps, |rank| {
+                    // A merged part can have more stems, but has no ranks.
+                    ranks.get_or_insert([false; PART_KEYS_MAX])[rank.min(PART_KEYS_MAX - 1)] = true;
+                });
+            return ranks;
+        }
+        let prefix = wanted.prefix;
         if !self.key_summary.may_contain_prefix(prefix, steps) {
             return None;
         }
@@ -288,33 +299,33 @@ impl LogPartIndex {
         parts.flat_map(move |part| part.live_offsets_from(from).iter().copied())
     }
 
-    /// Returns the first slice at or after `from` that may have a live value with `prefix`. The
+    /// Returns the first slice at or after `from` that may have a wanted live value. The
     /// slice includes the further matches that follow closely and begin within `bytes_max`.
     pub(super) fn next_slice_to_scan(
         &self,
         from: Offset,
-        prefix: &[u8],
+        wanted: WantedKeys<'_>,
         bytes_max: usize,
     ) -> Option<SliceToScan> {
-        let found = self.find_slice(from, prefix, bytes_max, &mut 0);
+        let found = self.find_slice(from, wanted, bytes_max, &mut 0);
         found.map(|slice| SliceToScan {
             start_offset: slice.start_offset,
             estimated_bytes: slice.bytes as usize,
         })
     }
 
-    /// Returns the first slices within `offsets` that may have a live value with `prefix`, about
+    /// Returns the first slices within `offsets` that may have a wanted live value, about
     /// `bytes_max` in all. There is no such value before or between them.
     pub(super) fn next_ranges_to_scan(
         &self,
         mut offsets: Range<Offset>,
-        prefix: &[u8],
+        wanted: WantedKeys<'_>,
         mut bytes_max: usize,
     ) -> Vec<Range<Offset>> {
         let mut ranges = Vec::new();
         let mut steps = 0;
         while ranges.len() < SLICES_PER_READ_MAX
-            && let Some(slice) = self.find_slice(offsets.start, prefix, bytes_max, &mut steps)
+            && let Some(slice) = self.find_slice(offsets.start, wanted, bytes_max, &mut steps)
             && slice.start_offset < slice.end_offset.min(offsets.end)
         {
             ranges.push(slice.start_offset..slice.end_offset.min(offsets.end));
@@ -329,7 +340,7 @@ impl LogPartIndex {
     fn find_slice(
         &self,
         from: Offset,
-        prefix: &[u8],
+        wanted: WantedKeys<'_>,
         bytes_max: usize,
         steps: &mut usize,
     ) -> Option<GrowingSlice> {
@@ -347,11 +358,11 @@ impl LogPartIndex {
             }
             let (ranks, record_bytes) = if start == self.active_part_start_offset {
                 (
-                    self.matching_active_keys(prefix),
+                    self.matching_active_keys(wanted),
                     self.active_part_record_bytes(),
                 )
             } else {
-                (part.matching_ranks(prefix, steps), part.record_bytes)
+                (part.matching_ranks(wanted, steps), part.record_bytes)
             };
             if let Some(ranks) = ranks {
                 for offset in part.offsets_with_ranks(from, ranks) {
@@ -370,11 +381,11 @@ impl LogPartIndex {
         found
     }
 
-    /// Returns the indexes of the active part's keys that may begin with `prefix`, if any may.
-    fn matching_active_keys(&self, prefix: &[u8]) -> Option<RankSet> {
+    /// Returns the indexes of the active part's keys that may be wanted, if any may.
+    fn matching_active_keys(&self, wanted: WantedKeys<'_>) -> Option<RankSet> {
         let mut matches = [false; PART_KEYS_MAX];
         for (is_match, stem) in matches.iter_mut().zip(self.active_part_keys.iter()) {
-            *is_match = stem.starts_with(prefix) || prefix.starts_with(stem);
+            *is_match = wanted.may_begin_with(stem);
         }
         matches.contains(&true).then_some(matches)
     }

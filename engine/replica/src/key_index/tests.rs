@@ -8,6 +8,13 @@ use std::collections::BTreeMap;
 
 const RECORD_BYTES: usize = 1024;
 
+fn with_prefix(prefix: &[u8]) -> WantedKeys<'_> {
+    WantedKeys {
+        prefix,
+        ..WantedKeys::default()
+    }
+}
+
 /// An index together with the records that it has seen.
 struct IndexedLog {
     index: KeyIndex,
@@ -96,9 +103,11 @@ impl IndexedLog {
         let mut next = 0;
         while next < self.records.len() {
             let from = Offset(next as i64);
-            let slice = self
-                .index
-                .next_slice_to_scan(from, prefix, records_max * RECORD_BYTES);
+            let slice = self.index.next_slice_to_scan(
+                from,
+                with_prefix(prefix),
+                records_max * RECORD_BYTES,
+            );
             let start = slice.start_offset.0 as usize;
             next = start + (slice.estimated_bytes / RECORD_BYTES).clamp(1, records_max);
             offsets.extend(start..next.min(self.records.len()));
@@ -108,11 +117,15 @@ impl IndexedLog {
 
     /// Returns the offsets that a list of `prefix` reads if it takes several ranges at a time.
     fn offsets_in_ranges(&self, prefix: &[u8], records_max: usize) -> Vec<usize> {
+        self.offsets_of_page(with_prefix(prefix), records_max)
+    }
+
+    fn offsets_of_page(&self, wanted: WantedKeys<'_>, records_max: usize) -> Vec<usize> {
         let mut offsets = Vec::new();
         let mut unread = Offset(0)..self.index.indexed_end_offset();
         loop {
             let bytes_max = records_max * RECORD_BYTES;
-            let ranges = (self.index).next_ranges_to_scan(unread.clone(), prefix, bytes_max);
+            let ranges = (self.index).next_ranges_to_scan(unread.clone(), wanted, bytes_max);
             let Some(last) = ranges.last() else {
                 return offsets;
             };
@@ -232,6 +245,50 @@ fn listing_a_queue_reads_only_the_jobs_that_are_left() {
 }
 
 #[test]
+fn page_of_keys_that_were_written_in_order_reads_only_that_page() {
+    let mut log = IndexedLog::new();
+    for number in 0..20_000 {
+        log.write(format!("key/{number:05}"), true);
+    }
+    log.commit();
+    let page = WantedKeys {
+        prefix: b"key/",
+        after_key: Some(b"key/09999"),
+        end_key: Some(b"key/10100"),
+    };
+    // The stem of the lower bound also stands for longer keys.
+    assert_eq!(
+        log.offsets_of_page(page, 1024),
+        Vec::from_iter(9_999..10_100)
+    );
+}
+
+#[test]
+fn page_misses_no_live_key_even_if_the_summaries_are_coarse() {
+    let mut random = Rng::with_seed(1);
+    for budget_bytes in [5_000, 1 << 20] {
+        let mut log = IndexedLog::new();
+        log.index.log_part_index = LogPartIndex::new(budget_bytes);
+        for _ in 0..20 {
+            log.write_random_records(&mut random, 1000);
+            log.commit();
+            let [after, end] = [(); 2].map(|()| random_key(&mut random));
+            let page = WantedKeys {
+                prefix: &after[..after.len().min(random.usize(..2))],
+                after_key: random.bool().then_some(&after[..]),
+                end_key: random.bool().then_some(&end[..]),
+            };
+            let read = log.offsets_of_page(page, 64);
+            for (key, offset) in log.replay(page.prefix, 0..log.records.len()) {
+                let is_wanted = page.after_key.is_none_or(|after| key > after)
+                    && page.end_key.is_none_or(|end| key < end);
+                assert!(!is_wanted || read.contains(&offset), "{key:?} {page:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn listing_scattered_keys_reads_only_those_keys() {
     let mut log = IndexedLog::new();
     for number in 0..20_000 {
@@ -319,8 +376,11 @@ fn hash_tables_take_at_most_64_bytes_per_key_while_keys_come_and_go() {
 #[test]
 fn prefix_listing_skips_an_overwritten_value_only_after_the_overwrite_commits() {
     let mut log = IndexedLog::new();
-    let first_read =
-        |log: &IndexedLog| log.index.next_slice_to_scan(Offset(0), b"", 1).start_offset;
+    let first_read = |log: &IndexedLog| {
+        log.index
+            .next_slice_to_scan(Offset(0), WantedKeys::default(), 1)
+            .start_offset
+    };
     (0..200).for_each(|_| log.write("key", true));
     assert_eq!(first_read(&log), Offset(0));
     log.index.trim_undo_log(Offset(129));

@@ -19,6 +19,7 @@
 use super::{
     ConsumerFetch, ConsumerFetches, Context, Requester, empty_response, fetch_error_response,
 };
+use crate::key_index::wanted_keys::WantedKeys;
 use crate::replica::CommittedRead;
 use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
 use crate::work::prefix_filter::{
@@ -116,11 +117,11 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
     reader.key_scan_range_bytes = usize::MAX;
     if let Some(list_start) = reader.list_start_offset()
         && let Some(index) = cx.replica.key_index_for_list(list_start)
-        && let Some(prefix) = &filter.prefix
+        && let Some(wanted) = WantedKeys::from_filter(filter)
         && let Some(end) = reader.readable_end_offset(cx.replica)
         && reader.next_read_offset >= cx.replica.earliest_offset()
     {
-        let slice = index.next_slice_to_scan(reader.next_read_offset, prefix, reader.bytes_max);
+        let slice = index.next_slice_to_scan(reader.next_read_offset, wanted, reader.bytes_max);
         reader.key_scan_range_bytes = slice.estimated_bytes.max(SCAN_SLICE_BYTES_MIN);
         let next = slice.start_offset.min(end).min(wanted_end);
         if next > reader.next_read_offset {
@@ -139,10 +140,10 @@ fn read_scattered_values(cx: &mut Context, reader: &ConsumerFetch) -> Option<Com
         return None;
     }
     let list_start = reader.list_start_offset()?;
-    let prefix = reader.key_filter.as_ref()?.prefix.as_ref()?;
+    let wanted = WantedKeys::from_filter(reader.key_filter.as_ref()?)?;
     let end = reader.readable_end_offset(cx.replica)?.min(list_start);
     let index = cx.replica.key_index_for_list(list_start)?;
-    let ranges = index.next_ranges_to_scan(reader.next_read_offset..end, prefix, reader.bytes_max);
+    let ranges = index.next_ranges_to_scan(reader.next_read_offset..end, wanted, reader.bytes_max);
     // An ordinary read reports it if the reader's own position is no longer in the log.
     if ranges.first()?.start != reader.next_read_offset {
         return None;
