@@ -674,7 +674,7 @@ impl Peers {
                     .as_ref()
                     .map_or(0, |guard| guard.reported_files()),
                 authorizer_checksum: (self.guard.as_ref())
-                    .map_or(0, |guard| guard.authorizer_checksum),
+                    .map_or(0, |guard| guard.settings_checksum()),
                 ..Default::default()
             });
             if link.protocol_state.enqueue(&wire, correlation).is_ok() {

@@ -10,7 +10,7 @@ const INTRODUCTION: &str = "\
 # Security
 
 This page compares a quorum with a secret to an open one. All its connections use TLS 1.3. Its
-client logs in as a user who may write under 1,000 key prefixes, so the leader checks each key.\n\n";
+client logs in as a user who may write under 1,000 key prefixes, which the leader checks.\n\n";
 
 const METHOD: &str = "\
 Both quorums get the same work in turns. A ratio is the median of the ratios of all rounds. The

@@ -284,6 +284,9 @@ impl ClientService {
             return responses.push(requester.to_client_response(response.into()));
         }
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
+        if let ApiRequest::ListOffsets(_) = request {
+            waiting.readers.end_wait_of_connection(cx, requester);
+        }
         match request {
             ApiRequest::Produce(request) => waiting.appends.handle_produce(cx, requester, request),
             _ if cx.is_authorization_stale(requester) => cx.close_connection(requester),

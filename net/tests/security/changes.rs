@@ -147,6 +147,7 @@ fn user_or_acl_that_is_not_representable_as_one_line_is_rejected() {
         ("", 4096),
         ("a\nb", 4096),
         (" a", 4096),
+        ("CN=quorate-secret", 4096),
         ("a", 1),
         ("a", 1 << 20),
     ] {
@@ -249,10 +250,55 @@ fn differing_authorizer_settings_are_reported_as_a_problem() {
         let guard = Guard::load(own.clone(), problems.clone(), None).unwrap();
         let other = Guard::load(other, Problems::default(), None).unwrap();
         for now in [Instant(1), later] {
-            guard.compare_checksums(now, 2, "h:1", (other.checksum(), other.authorizer_checksum));
+            guard.compare_checksums(now, 2, "h:1", (other.checksum(), other.settings_checksum()));
         }
         assert_eq!(problems.current(later).len(), count);
     }
+}
+
+#[test]
+fn node_that_has_missed_a_step_of_the_secret_is_reported_until_it_has_the_file() {
+    let problems = Problems::default();
+    let mut secret = SecretFile::generate();
+    let [(own_dir, own), (other_dir, other)] = [(); 2].map(|()| {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("secret"), secret.to_text()).unwrap();
+        let settings = NodeSettings {
+            secret_file: Some(dir.path().join("secret")),
+            ..settings(dir.path(), Protocol::Ssl, "")
+        };
+        let guard = Guard::load(settings, problems.clone(), None).unwrap();
+        (dir, guard)
+    });
+    secret.add_secret().unwrap();
+    for (dir, guard, is_reported) in [(own_dir, &own, true), (other_dir, &other, false)] {
+        fs::write(dir.path().join("secret"), secret.to_text()).unwrap();
+        assert_eq!(guard.reload(), []);
+        for now in [Instant(0), Instant(0).plus_ms(60_000)] {
+            own.compare_checksums(now, 2, "h:1", (0, other.settings_checksum()));
+        }
+        let reported = format!("{:?}", problems.current(Instant(0).plus_ms(60_000)));
+        assert_eq!(reported.contains("its secret file differs"), is_reported);
+    }
+}
+
+#[test]
+fn login_under_the_name_of_the_secret_is_refused_even_if_it_is_stored() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    let name = SECRET_PRINCIPAL.strip_prefix("User:").unwrap();
+    let credential = Credential::of_password(Hash::Sha256, "password");
+    let user = UserChange::Set(name.to_owned(), Hash::Sha256, credential);
+    change_file(&dir.path().join("users.txt"), &Change::Users(vec![user])).unwrap();
+    let gate = open_gate(settings).unwrap();
+    let (mut security, login) = ConnectionSecurity::enter(&gate, HERE).unwrap();
+    let mut login = login.unwrap();
+    login.choose("PLAIN", 1).unwrap();
+    login
+        .on_message(format!("\0{name}\0password").as_bytes())
+        .unwrap();
+    let request = ApiRequest::from(MetadataRequest::default());
+    let verdict = security.authorize(Instant(0), Some(&login), &request, 9);
+    assert!(matches!(verdict, Verdict::HangUp(Some(_))), "{verdict:?}");
 }
 
 #[test]

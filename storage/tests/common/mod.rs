@@ -34,6 +34,15 @@ pub fn config(segment_bytes: u64) -> LogConfig {
     config_in(dir(), segment_bytes)
 }
 
+/// Returns a configuration with the smallest journal, so that a batch of more than one block is
+/// written in its place.
+pub fn config_with_least_journal(segment_bytes: u64) -> LogConfig {
+    LogConfig {
+        journal_bytes: Some(16 << 10),
+        ..config(segment_bytes)
+    }
+}
+
 /// Builds a single-record batch of exactly `size` bytes, with contents derived from `tag`.
 pub fn batch(base: Offset, epoch: Epoch, size: usize, tag: u64) -> StampedBatch {
     let mut value = vec![0; size];

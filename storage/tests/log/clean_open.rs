@@ -4,7 +4,10 @@
 use crate::common;
 use fastrand::Rng;
 
-use common::{Driver, all_files, batch, bytes_of, config, dir, log_path, open, stamped};
+use common::{
+    Driver, all_files, batch, bytes_of, config_with_least_journal as config, dir, log_path, open,
+    stamped,
+};
 use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::sim_disk::SimDisk;

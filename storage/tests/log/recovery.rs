@@ -3,7 +3,10 @@
 
 use crate::common;
 
-use common::{TOPIC, all_files, batch, bytes_of, config, dir, log_path, open, stamped};
+use common::{
+    TOPIC, all_files, batch, bytes_of, config_with_least_journal as config, dir, log_path, open,
+    stamped,
+};
 use quorate_format::{
     BatchBuilder, NewRecord, snapshot_footer_batch, snapshot_header_batch, stamp,
 };

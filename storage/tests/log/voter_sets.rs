@@ -1,7 +1,7 @@
 //! Tests for voter sets stored in the log. They must be recovered after a clean shutdown or a
 //! crash, and the identity file must flag them so that releases without support reject the log.
 
-use crate::common::{Driver, config, dir, open, stamped};
+use crate::common::{Driver, config_with_least_journal as config, dir, open, stamped};
 use quorate_format::{
     LoggedVoter, LoggedVoters, decode_names_voters, snapshot_footer_batch, snapshot_header_batch,
     stamp, voters_batch,

@@ -24,6 +24,12 @@ pub enum Exposure {
         /// The address to which it binds.
         address: String,
     },
+    /// A listener is open although the node has a secret.
+    #[error(
+        "the listener {0} would admit anyone on the network despite the secret, because its \
+         protocol is PLAINTEXT or quorate.plaintext.peers is set"
+    )]
+    ExemptFromSecret(String),
     /// Users log in, but no ACL limits them.
     #[error(
         "users log in, but {} is not set, so each of them could read everything and set the \
@@ -82,6 +88,9 @@ impl ServerConfig {
             let settings = all.find(|one| one.name == listener.name);
             let settings = settings.expect("each listener has a protocol");
             if security.admits_anyone(settings) {
+                if security.secret_file.is_some() {
+                    return Err(Exposure::ExemptFromSecret(listener.name.clone()));
+                }
                 return Err(Exposure::OpenListener {
                     name: listener.name.clone(),
                     address: listener.bind.to_string(),
@@ -120,7 +129,7 @@ mod tests {
         config.security.is_insecure &= text.contains("quorate.insecure");
         match config.check_closed_to_network() {
             Ok(()) => "closed".to_owned(),
-            Err(Exposure::OpenListener { name, .. }) => name,
+            Err(Exposure::OpenListener { name, .. } | Exposure::ExemptFromSecret(name)) => name,
             Err(Exposure::LoginsWithoutAcls) => "ACLs".to_owned(),
         }
     }

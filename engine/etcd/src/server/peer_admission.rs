@@ -57,8 +57,9 @@ pub async fn check_no_member_is_exposed(member: &Member) -> Result<()> {
     }
     let text = format!(
         "etcdserver: authentication would not protect the keys, because other machines can read \
-         them at the peer port {}. Restart each member with --secret FILE or with peer \
-         certificates, or with --insecure on a trusted network",
+         them at the peer port of the members {}. Close those ports with --secret or peer \
+         certificates in two rolling restarts (docs/etcd-security.md#the-peer-port), or give \
+         --insecure on a trusted network",
         urls.join(", ")
     );
     Err(Error::new(FAILED_PRECONDITION, text))

@@ -7,6 +7,9 @@ use crate::api::error::Result;
 use crate::api::interval::KeyRange;
 use crate::api::messages::{RangeRequest, order, sort};
 
+/// The entries that a sorted Range collects beyond twice its limit, before it drops the last ones.
+const SPARE_CANDIDATES: usize = 16;
+
 #[derive(Debug, Default, PartialEq)]
 pub struct RangeResult {
     pub entries: Vec<Entry>,
@@ -44,6 +47,24 @@ pub fn result_entries_max(keys: &MvccStore, range: &RangeRequest) -> usize {
     }
 }
 
+/// Sorts stably, so entries that compare as equal stay in the order of their keys.
+fn sort_entries(entries: &mut [Entry], range: &RangeRequest) {
+    entries.sort_by(|one, other| {
+        let ascending = match range.sort_target {
+            sort::VERSION => one.version().cmp(&other.version()),
+            sort::CREATE => one.create_revision().cmp(&other.create_revision()),
+            sort::MOD => one.mod_revision().cmp(&other.mod_revision()),
+            sort::VALUE => one.value().cmp(other.value()),
+            _ => one.key().cmp(other.key()),
+        };
+        if range.sort_order == order::DESCEND {
+            ascending.reverse()
+        } else {
+            ascending
+        }
+    });
+}
+
 pub fn execute_range(
     keys: &MvccStore,
     range: &RangeRequest,
@@ -56,6 +77,9 @@ pub fn execute_range(
     let revision = keys.resolve_read_revision(range.revision)?;
     let mut entries = Vec::new();
     let mut count = 0;
+    let mut value_comparison_steps = 0;
+    // One entry beyond the limit shows that there are more.
+    let candidates_max = limit.saturating_mul(2).saturating_add(SPARE_CANDIDATES);
     let mut has_all = !range.count_only;
     if has_all {
         keys.scan(interval, revision, steps, |entry| {
@@ -69,7 +93,12 @@ pub fn execute_range(
                 range.min_create_revision,
                 range.max_create_revision,
             ) {
+                value_comparison_steps += entry.value().len() >> 14;
                 entries.push(entry.clone());
+            }
+            if is_sorted && entries.len() >= candidates_max {
+                sort_entries(&mut entries, range);
+                entries.truncate(limit + 1);
             }
             has_all = is_sorted || entries.len() <= limit;
             has_all
@@ -79,23 +108,10 @@ pub fn execute_range(
         count = keys.count(interval, revision, steps)?;
     }
     if range.sort_target == sort::VALUE {
-        steps.consume(entries.iter().map(|entry| entry.value().len() >> 14).sum())?;
+        steps.consume(value_comparison_steps)?;
     }
     if is_sorted {
-        entries.sort_by(|one, other| {
-            let ascending = match range.sort_target {
-                sort::VERSION => one.version().cmp(&other.version()),
-                sort::CREATE => one.create_revision().cmp(&other.create_revision()),
-                sort::MOD => one.mod_revision().cmp(&other.mod_revision()),
-                sort::VALUE => one.value().cmp(other.value()),
-                _ => one.key().cmp(other.key()),
-            };
-            if range.sort_order == order::DESCEND {
-                ascending.reverse()
-            } else {
-                ascending
-            }
-        });
+        sort_entries(&mut entries, range);
     }
     let more = entries.len() > limit;
     entries.truncate(limit);

@@ -103,6 +103,21 @@ fn key(number: i64) -> Vec<u8> {
     format!("k{number:05}").into()
 }
 
+/// Checks a sorted page. Keys of the same revision must stay in their order.
+fn check_newest_first(keys: &MvccStore, range: &RangeRequest, all: &[KeyValue]) {
+    let sorted = RangeRequest {
+        sort_target: sort::MOD,
+        sort_order: order::DESCEND,
+        ..range.clone()
+    };
+    let found = execute_range(keys, &sorted, &mut WorkBudget(usize::MAX)).unwrap();
+    let mut expected = all.to_vec();
+    expected.sort_by_key(|entry| -entry.mod_revision);
+    expected.truncate(range.limit as usize);
+    assert_eq!(found.more, expected.len() < all.len());
+    assert!(found.entries.iter().map(Entry::to_key_value).eq(expected));
+}
+
 /// Lists a key range with a random revision and page size, and compares each page with the model.
 fn check_list(keys: &MvccStore, model: &Model, random: &mut Random, interval: KeyRange<'_>) {
     let first = keys.compact_revision.max(1);
@@ -114,6 +129,7 @@ fn check_list(keys: &MvccStore, model: &Model, random: &mut Random, interval: Ke
         ..RangeRequest::default()
     };
     let all = model.at(interval, range.revision);
+    check_newest_first(keys, &range, &all);
     let mut rest = &all[..];
     loop {
         let found = execute_range(keys, &range, &mut WorkBudget(usize::MAX)).unwrap();

@@ -40,11 +40,7 @@ pub enum CliError {
     #[error(transparent)]
     Security(#[from] SecurityError),
     /// The node would be open to other machines.
-    #[error(
-        "{0}. Run `quorate secret new FILE` once, and give each node --secret FILE \
-         (quorate.secret.file). On a trusted network, give --insecure (QUORATE_INSECURE=true) \
-         instead. See docs/security.md"
-    )]
+    #[error("{}. {}. See docs/security.md", .0, exposure_advice(.0))]
     Exposed(#[from] quorate_config::Exposure),
     /// Standard input contained no password.
     #[error("standard input has no password. Pass the password as one line on standard input")]
@@ -411,5 +407,18 @@ impl CliError {
             _ => return false,
         };
         source.kind() == io::ErrorKind::BrokenPipe
+    }
+}
+
+fn exposure_advice(exposure: &quorate_config::Exposure) -> &'static str {
+    match exposure {
+        quorate_config::Exposure::ExemptFromSecret(_) => {
+            "Remove that setting, or give --insecure while you secure a running quorum"
+        }
+        _ => {
+            "Run `quorate secret new FILE` once, and give each node --secret FILE \
+             (quorate.secret.file). On a trusted network, give --insecure (QUORATE_INSECURE=true) \
+             instead"
+        }
     }
 }

@@ -87,9 +87,7 @@ async fn add_rules(client: &mut Client, rules: &[Rule]) -> Result<(), CliError> 
         };
         client.create_acls(request).await.inspect_err(|_| {
             if rules.len() > 1 {
-                tracing::warn!(
-                    "some of the ACLs may have been added. `quorate acl list` shows them"
-                );
+                tracing::warn!("an ACL was refused. `quorate acl list` shows which others exist");
             }
         })?;
     }

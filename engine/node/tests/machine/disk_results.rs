@@ -29,7 +29,7 @@ const NOW: Instant = Instant(0);
 
 /// Returns a large write group, which has two writes.
 fn group(dir: &Path) -> GroupIo<FileDisk> {
-    group_with_value(dir, &[7; 5000])
+    group_with_value(dir, &[7; 9000])
 }
 
 /// Returns a write group with one record, built by the real log writer.

@@ -216,3 +216,37 @@ fn librdkafka_stays_within_its_keys_and_groups() -> TestResult {
     }
     Ok(())
 }
+
+#[test]
+fn saved_login_is_replaced_only_on_request_and_shows_its_own_groups() -> TestResult {
+    let quorum = SecretQuorum::start(1, &[])?;
+    quorum.add_user("anna", &[]);
+    quorum.add_user("ann", &["--keys", "ann/"]);
+    let dir = quorum.path("ann");
+    for (name, cause) in [("ann", "exists"), ("bob", "has the files of a user")] {
+        let error = quorum
+            .try_as_admin(&["user", "add", name, "--save", &dir])
+            .stderr;
+        assert!(
+            error.contains(cause) && error.contains("--replace"),
+            "{error}"
+        );
+    }
+    quorum
+        .as_user("ann", &["put", "ann/key", "value"])
+        .expect_success();
+    quorum.add_user("ann", &["--replace"]);
+
+    quorum.as_admin(&["acl", "add", "allow READ topic * User:*"]);
+    for (user, group) in [("ann", "ann-1"), ("anna", "anna-1")] {
+        quorum
+            .as_user(user, &["group", "reset", group, "--to", "latest"])
+            .expect_success();
+    }
+    let listed = quorum.as_user("ann", &["group", "list"]).expect_success();
+    assert!(
+        listed.contains("ann-1") && !listed.contains("anna-1"),
+        "{listed}"
+    );
+    Ok(())
+}

@@ -504,7 +504,7 @@ impl Broker {
         let may_describe_log = !origin.slot.access().hides_topics;
         DescribeClusterResponse {
             security_checksum: guard.map_or(0, Guard::checksum),
-            authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
+            authorizer_checksum: guard.map_or(0, Guard::settings_checksum),
             security_files: match guard {
                 Some(guard) => guard.reported_files(),
                 None => self

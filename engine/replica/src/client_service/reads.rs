@@ -267,6 +267,16 @@ impl ConsumerFetches {
         self.serve_ready_fetches(cx);
     }
 
+    /// Completes a consumer's idle Fetch, because the response to its next request cannot overtake
+    /// it. A consumer that has caught up asks for the latest offset in this way.
+    #[inline(never)]
+    pub(super) fn end_wait_of_connection(&mut self, cx: &mut Context, requester: Requester) {
+        if let Some(mut reader) = self.parked_fetches.take_reader(requester.connection()) {
+            reader.deadline = cx.now.instant;
+            self.serve_or_queue_fetch(cx, reader);
+        }
+    }
+
     /// Returns when the next share of readers is due, if any wait for their turn.
     #[inline]
     pub(super) fn next_share_at(&self) -> Option<Instant> {

@@ -180,6 +180,7 @@ pub(super) fn parse_scram_upsertion(one: &ScramUpsertion) -> Result<UserChange, 
     }
     let credential = Credential::of_salted(hash, salted, salt, iterations);
     let name = user_name(&one.name).map_err(unacceptable)?;
+    super::secret::check_not_reserved(&name).map_err(unacceptable)?;
     Ok(UserChange::Set(name, hash, credential))
 }
 

@@ -15,6 +15,7 @@ use super::guard::Gate;
 use super::key_rules;
 use super::logged::keys::UserRights;
 use super::logged::lists::PendingListResponse;
+use super::secret::check_not_reserved;
 use crate::login::Login;
 use crate::node::principal::Principal;
 use crate::tls::channel::Channel;
@@ -440,13 +441,14 @@ impl Session {
             };
             let missing =
                 missing_permission(kind, request, guard.settings.node_id, rights.permissions)
-                    .filter(|_| !stays_within_keys())
-                    .or_else(of_group);
+                    .filter(|_| !stays_within_keys());
+            let is_about_group = missing.is_none();
+            let missing = missing.or_else(of_group);
             // Every client asks for metadata to find the nodes.
             let is_probe = matches!(request, ApiRequest::Metadata(asked)
                 if asked.topics.as_ref().is_none_or(Vec::is_empty));
             if let Some(need) = missing.filter(|_| !is_probe) {
-                guard.on_request_denied(now, sender, request.api(), need);
+                guard.on_request_denied(now, sender, request.api(), need, is_about_group);
             }
             missing.is_none()
         };
@@ -485,6 +487,10 @@ impl Session {
         login: Option<&Login>,
     ) -> Result<(), SecurityError> {
         if self.principal.is_none() {
+            // Such a user can come from a file, or from the time before the quorum had a secret.
+            login
+                .and_then(Login::user)
+                .map_or(Ok(()), check_not_reserved)?;
             self.principal = match login {
                 Some(login) => login.user().map(Principal::from_user_name),
                 None => Some(self.resolve_principal(channel)?),

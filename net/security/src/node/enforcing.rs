@@ -128,6 +128,12 @@ impl Guard {
                 seen.lockout_tracker.voter_with_authorizer(&seen.voters)?
             )
         };
+        if self.settings.secret_file.is_some() {
+            return Some(format!(
+                "{cause}, but this node does not enforce them until it restarts without \
+                 quorate.plaintext.peers, and with a listener for logins"
+            ));
+        }
         let deadline = if self.settings.has_login() {
             ""
         } else {

@@ -23,7 +23,7 @@ use super::protection::AccessControlLevel;
 use super::restored::finish_restore;
 use super::rules::Rule;
 use super::state::{
-    LoadedSecurityConfig, VoterIdentity, VoterPermissionInputs, authorizer_checksum,
+    LoadedSecurityConfig, VoterIdentity, VoterPermissionInputs, authorizer_checksum, checksum_lines,
 };
 use super::unswitched::missing::{LockoutStatus, LockoutTracker, SecurityFileSet};
 use crate::SecurityError;
@@ -76,8 +76,8 @@ pub(super) struct PeerAndFileStatus {
 /// A node's TLS, authentication and authorization state, shared by all event loops.
 pub struct Guard {
     pub(super) settings: NodeSettings,
-    /// A checksum of the authorizer's settings, which the nodes compare.
-    pub authorizer_checksum: i64,
+    /// A checksum of the authorizer's settings.
+    pub(super) authorizer_checksum: i64,
     /// Whether a previous run of this node recorded that users and ACL rules are stored in the log.
     pub was_migrated_at_startup: bool,
     pub(super) loaded_config: ArcSwap<LoadedSecurityConfig>,
@@ -312,6 +312,17 @@ impl Guard {
             .collect()
     }
 
+    /// Returns a checksum of the authorizer's settings and of the secret, which the nodes compare.
+    /// It is 0 if this node has neither.
+    #[must_use]
+    pub fn settings_checksum(&self) -> i64 {
+        let summary = &self.loaded_config.load().listeners.secret_summary;
+        self.authorizer_checksum
+            ^ summary
+                .as_ref()
+                .map_or(0, |_| checksum_lines(summary.as_slice()))
+    }
+
     /// Returns a checksum of the users and ACL rules in this node's files.
     ///
     /// Two values are special: 0 means that the node uses neither users nor rules, and 1 means that
@@ -416,7 +427,7 @@ impl Guard {
         // A node without security settings or without an authorizer sends 0 for that checksum.
         Some(
             [0, self.checksum()].contains(&files)
-                && [0, self.authorizer_checksum].contains(&authorizer),
+                && [0, self.settings_checksum()].contains(&authorizer),
         )
     }
 
@@ -446,7 +457,7 @@ impl Guard {
         if seen.voters.contains(&node) {
             seen.peer_config_checksums.insert(node, (files, authorizer));
         }
-        if !has_other_files && !differs(self.authorizer_checksum, authorizer) {
+        if !has_other_files && !differs(self.settings_checksum(), authorizer) {
             if seen.config_mismatch_since.remove(&node).is_some() {
                 self.problem_registry
                     .resolve(ProblemKind::DifferentRights, node);
@@ -459,6 +470,9 @@ impl Guard {
                 "its users or ACLs differ from those of this node. Compare `quorate user list \
                      --file` and `quorate acl list --file` on both nodes, and \
                      authorizer.class.name"
+            } else if self.settings.secret_file.is_some() {
+                "its secret file differs from that of this node, or its settings for ACLs do. Copy \
+                 the newest secret file to all nodes, before you restart any or take the next step"
             } else {
                 "its super.users or allow.everyone.if.no.acl.found differs from that of this \
                      node. Give all nodes the same values"

@@ -42,6 +42,8 @@ pub struct Listeners {
     trusted_and_client_certificates: Vec<Vec<CertificateDer<'static>>>,
     /// The Unix time at which the node has signed its own certificate, if it has a secret.
     issued_at_s: Option<i64>,
+    /// The CAs that the secret file signs with and trusts, if the node has one.
+    pub(super) secret_summary: Option<String>,
 }
 
 impl Listeners {
@@ -64,9 +66,11 @@ impl Listeners {
             return Self::load_stores(settings, files);
         };
         let issued_at_s = Some(now_s());
-        let with_certificates = SecretFile::read(path, files)?.add_certificates(settings)?;
+        let secret = SecretFile::read(path, files)?;
+        let with_certificates = secret.add_certificates(settings)?;
         Ok(Self {
             issued_at_s,
+            secret_summary: Some(secret.summary()?),
             ..Self::load_stores(&with_certificates, files)?
         })
     }
@@ -118,6 +122,7 @@ impl Listeners {
             certificate_expiries,
             trusted_and_client_certificates,
             issued_at_s: None,
+            secret_summary: None,
         })
     }
 }

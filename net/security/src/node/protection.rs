@@ -268,7 +268,7 @@ impl AccessControlLevel {
         let opened = find_unauthenticated_listener(settings, ListenerKind::Client)
             .filter(|_| self.authenticates_all_clients && anonymous_has_implicit_access(settings));
         let fault = if self.has_authorizer && !configured.has_authorizer {
-            "ACLs, but authorizer.class.name is not set"
+            "ACLs, but authorizer.class.name is not set, and no --secret enforces them"
         } else if lacks_logins && !all_listeners_authenticate(settings) {
             "users, but clients need no login (listener.security.protocol.map)"
         } else if opens_to_clients {

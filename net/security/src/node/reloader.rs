@@ -95,6 +95,9 @@ impl Reloader {
         if !is_switched {
             state.warn_if_cluster_unprotected();
         }
+        if let Some(summary) = &state.listeners.secret_summary {
+            tracing::info!("the secret file is in use: {summary}");
+        }
         match faults.is_empty() {
             _ if is_switched => tracing::info!(
                 "loaded certificates, and the entries of nodes and super users. All other users \

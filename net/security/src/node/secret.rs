@@ -15,6 +15,7 @@
 mod authority;
 
 pub use authority::SECRET_PRINCIPAL;
+pub(super) use authority::check_not_reserved;
 
 use crate::client::ClientSecurity;
 use crate::files::Files;
@@ -135,11 +136,7 @@ impl SecretFile {
     pub fn to_text(&self) -> String {
         let mut text = "# The secret of a Quorate quorum. It gives full control.\n".to_owned();
         for (index, secret) in self.secrets.iter().enumerate() {
-            let role = if index == self.signing_index {
-                SIGNING_ROLE
-            } else {
-                TRUSTED_ROLE
-            };
+            let role = self.role(index);
             writeln!(text, "{role} {}", encode_secret(secret)).expect("a String takes everything");
         }
         text
@@ -203,6 +200,27 @@ impl SecretFile {
     pub fn ca_certificates(&self) -> Result<String, SecurityError> {
         let certificate = |secret: &Secret| Authority::derive(secret)?.certificate_pem();
         self.secrets.iter().map(certificate).collect()
+    }
+
+    /// Describes the file without revealing a secret, by the ids in the names of its CAs.
+    pub(super) fn summary(&self) -> Result<String, SecurityError> {
+        let describe = |(index, secret): (usize, &Secret)| {
+            Ok(format!(
+                "{} {:016x}",
+                self.role(index),
+                Authority::derive(secret)?.id
+            ))
+        };
+        let parts = self.secrets.iter().enumerate().map(describe);
+        Ok(parts.collect::<Result<Vec<_>, SecurityError>>()?.join(", "))
+    }
+
+    fn role(&self, index: usize) -> &'static str {
+        if index == self.signing_index {
+            SIGNING_ROLE
+        } else {
+            TRUSTED_ROLE
+        }
     }
 
     /// Returns the `ssl.*` settings of a holder of the secret, with a new certificate for `hosts`.

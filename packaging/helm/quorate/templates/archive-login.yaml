@@ -16,7 +16,7 @@ the restart. Argo CD runs both at once.
 */}}
 {{- $hook = include "quorate.hook" (list $events 1 "Sync" 0) }}
 {{- $job := dict "root" . "script" "store-login" "account" $secret "hook" $hook "retries" 6 }}
-{{- $command := list "user" "add" "chart-archiver" "--backup" "--save=/new/login" }}
+{{- $command := list "user" "add" "chart-archiver" "--backup" "--save=/new/login" "--replace" }}
 {{- $command = append $command "--secret=/etc/quorate/secret" }}
 {{- $command = append $command (include "quorate.server.archiveSource" .) }}
 {{- include "quorate.job" (merge $job (dict "command" $command "needsQuorum" true "env" (dict "SECRET" $secret))) }}

@@ -41,6 +41,16 @@ pub(in crate::cli) enum Credentials {
 }
 
 impl Access {
+    /// Returns `bootstrap.servers` of the command config. Loading its login reports a broken file.
+    fn saved_bootstrap_servers(&self) -> Option<BootstrapAddresses> {
+        let Credentials::CommandConfig(path) = self.credentials()? else {
+            return None;
+        };
+        let text = quorate_security::Files::default().text(&path).ok()?;
+        let mut entries = quorate_properties::parse(&text).ok()?.into_iter();
+        parse_addresses(&entries.rfind(|it| it.key == "bootstrap.servers")?.value).ok()
+    }
+
     /// Returns the file in a flag, or else in a variable. Of two variables, the one with fewer
     /// permissions wins.
     pub(in crate::cli) fn credentials(&self) -> Option<Credentials> {
@@ -61,7 +71,8 @@ impl Access {
 #[group(skip)]
 pub(in crate::cli) struct Quorum {
     /// Client addresses of one or more nodes, used to find the leader [default:
-    /// $QUORATE_BOOTSTRAP_SERVER, else 127.0.0.1:9092 and the other voters of `quorate dev`]
+    /// $QUORATE_BOOTSTRAP_SERVER, else bootstrap.servers of --command-config, else 127.0.0.1:9092
+    /// and the other voters of `quorate dev`]
     #[arg(long, value_name = "HOST:PORT,..", value_parser = parse_addresses)]
     pub bootstrap_server: Option<BootstrapAddresses>,
     /// Name of the log's topic [default: the name that the server reports, or __cluster_metadata
@@ -78,8 +89,8 @@ pub(in crate::cli) struct Quorum {
 }
 
 impl Quorum {
-    /// Returns the bootstrap servers from the flag, the environment or the `quorate dev` defaults,
-    /// in that order.
+    /// Returns the bootstrap servers from the flag, the environment, the command config or the
+    /// `quorate dev` defaults, in that order.
     pub(in crate::cli) fn bootstrap_servers(&self) -> io::Result<BootstrapAddresses> {
         if let Some(servers) = &self.bootstrap_server {
             return Ok(servers.clone());
@@ -88,7 +99,8 @@ impl Quorum {
             Some(value) => parse_addresses(&value.to_string_lossy()).map_err(|fault| {
                 invalid_input_error(format!("${BOOTSTRAP_SERVER_ENV_VAR} is wrong: {fault}"))
             }),
-            None => Ok(BootstrapAddresses(crate::dev::default_servers())),
+            None => Ok((self.access.saved_bootstrap_servers())
+                .unwrap_or_else(|| BootstrapAddresses(crate::dev::default_servers()))),
         }
     }
 }

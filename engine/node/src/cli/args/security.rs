@@ -119,10 +119,10 @@ pub(in super::super) struct AddUserArgs {
     #[command(flatten)]
     pub user: UserArgs,
     /// Allow the user to read and write the keys with this prefix. May be given several times
-    #[arg(long, value_name = "PREFIX", value_parser = Pattern::keys, conflicts_with = "file")]
+    #[arg(long, value_name = "PREFIX", value_parser = parse_key_prefix, conflicts_with = "file")]
     pub keys: Vec<Pattern>,
     /// Allow the user to read the keys with this prefix. May be given several times
-    #[arg(long, value_name = "PREFIX", value_parser = Pattern::keys, conflicts_with = "file")]
+    #[arg(long, value_name = "PREFIX", value_parser = parse_key_prefix, conflicts_with = "file")]
     pub read_keys: Vec<Pattern>,
     /// Allow the user to save backups and archives, which includes changing users and ACLs
     #[arg(long, conflicts_with = "file")]
@@ -130,6 +130,9 @@ pub(in super::super) struct AddUserArgs {
     /// Generate the password, and write ready configuration files for clients into this directory
     #[arg(long, value_name = "DIR", conflicts_with = "file")]
     pub save: Option<PathBuf>,
+    /// Let --save replace the password of an existing user, and existing files
+    #[arg(long, requires = "save")]
+    pub replace: bool,
 }
 
 #[derive(Debug, Args)]
@@ -144,6 +147,14 @@ pub(in super::super) struct UserArgs {
 /// The ACL rules parsed from one command-line argument.
 #[derive(Clone, Debug)]
 pub(in super::super) struct ParsedAclRules(pub Vec<Rule>);
+
+fn parse_key_prefix(text: &str) -> Result<Pattern, String> {
+    if text.contains(',') {
+        let advice = "repeat the flag for each prefix. For one with a comma, add an ACL";
+        return Err(advice.to_owned());
+    }
+    Pattern::keys(text).map_err(|error| error.to_string())
+}
 
 fn parse_acl_rules(text: &str) -> Result<ParsedAclRules, String> {
     let lines = text.lines().map(str::trim);

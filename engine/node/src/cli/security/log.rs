@@ -70,11 +70,12 @@ fn fetch_node_access_status(address: &(String, u16)) -> Result<AccessStatus, Sec
     status.ok_or_else(|| SecurityError::new("the node is not secured"))
 }
 
+#[allow(clippy::disallowed_methods)] // commands may read the real clock
 fn wait_for_node_access_status(
     nodes: &QuorumNodes,
     id: NodeId,
-    deadline: Instant,
 ) -> Result<AccessStatus, SecurityError> {
+    let deadline = Instant::now() + RESTARTED_NODE_TIMEOUT;
     loop {
         let status = nodes
             .verified_address(id)
@@ -92,9 +93,8 @@ fn agreed_access_files_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> 
     let nodes = discover_nodes(bootstrap, true)?;
     let mut faults: Vec<String> = nodes.incomplete_reason.iter().cloned().collect();
     let mut checksums: BTreeMap<i64, Vec<NodeId>> = BTreeMap::new();
-    let deadline = Instant::now() + RESTARTED_NODE_TIMEOUT;
     for &id in &nodes.voters {
-        match wait_for_node_access_status(&nodes, id, deadline) {
+        match wait_for_node_access_status(&nodes, id) {
             Err(error) => faults.push(format!("node {id}: {error}")),
             Ok(status) => {
                 faults.extend(status.obstacle.map(|why| format!("node {id}: {why}")));

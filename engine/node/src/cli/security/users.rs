@@ -22,6 +22,7 @@ use quorate_wire::alter_user_scram_credentials::{
 };
 use quorate_wire::right::Operation;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 pub(in crate::cli) fn run_user_command(command: &UserCommand) -> Result<(), CliError> {
     match command {
@@ -57,6 +58,9 @@ fn add_user(args: &AddUserArgs) -> Result<(), CliError> {
         let request = set_password_request(&args.user.name, &read_password()?);
         return change_user(&args.user, request, &rules);
     };
+    if !args.replace {
+        check_nothing_is_replaced(&args.user, &with_home(dir))?;
+    }
     let password = generate_password();
     let (addresses, kind) = args.user.place.bootstrap.addresses()?;
     let servers = Vec::from_iter(addresses.0.iter().map(ToString::to_string)).join(",");
@@ -74,6 +78,27 @@ fn add_user(args: &AddUserArgs) -> Result<(), CliError> {
         ),
         format!("{} is for clients on librdkafka", librdkafka.display()),
     ])
+}
+
+/// Fails if a generated password would lock out running clients, or overwrite saved files.
+fn check_nothing_is_replaced(user: &UserArgs, dir: &Path) -> Result<(), CliError> {
+    let listed = list_from_any_node(&user.place.bootstrap, &[list_users()])?;
+    let start = listed_user(&user.name, [].into_iter());
+    let why = if listed.iter().any(|line| line.starts_with(&start)) {
+        format!(
+            "the user {:?} exists, and a new password would lock its clients out. Change its keys \
+             with `quorate acl`",
+            user.name
+        )
+    } else if dir.join(CLIENT_FILE_NAME).exists() {
+        format!(
+            "{} has the files of a user. Name another directory",
+            dir.display()
+        )
+    } else {
+        return Ok(());
+    };
+    Err(SecurityError::new(format!("{why}, or add --replace")).into())
 }
 
 /// Returns the ACLs that `--keys`, `--read-keys` and `--backup` stand for.

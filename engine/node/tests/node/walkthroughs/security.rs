@@ -18,7 +18,7 @@ fn replace_secret(workstation: &mut Machine, voters: &mut [Machine], start: &str
         workstation.run(step);
         share_secret(workstation, voters);
         for voter in &mut *voters {
-            let loads = |voter: &Machine| voter.log().matches("loaded certificates").count();
+            let loads = |voter: &Machine| voter.log().matches("the secret file is in use").count();
             let before = loads(voter);
             // Reload the file now instead of within ten seconds.
             voter.servers[0].signal(Signal::HUP).expect("a server");
@@ -67,6 +67,10 @@ fn six_commands_secure_a_quorum_whose_secret_can_be_replaced() -> TestResult {
 
     let [grant, remove] = steps(SECURITY, "Give each team its keys");
     assert!(workstation.run(&grant).contains("User:audit"));
+    assert_eq!(
+        workstation.run(&format!("quorate get alice/color {AS_ALICE}")),
+        "blue"
+    );
     let tail = "quorate tail --bootstrap-server one.example:9092";
     let printed = workstation.run(&format!("{tail} --command-config audit/client.properties"));
     assert!(printed.contains("blue"), "{printed}");

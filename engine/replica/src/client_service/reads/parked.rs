@@ -1,7 +1,7 @@
 //! Holds the Fetches that wait for a commit, until one concerns them or their wait ends.
 
 use super::watches::ParkedWatches;
-use crate::client_service::context::Requester;
+use crate::client_service::context::{ConnectionKey, Requester};
 use crate::client_service::reader::ConsumerFetch;
 use crate::replica::Replica;
 use quorate_raft::Instant;
@@ -38,6 +38,12 @@ impl ParkedFetches {
     pub(super) fn drop_disconnected_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.readers.retain(|reader| !is_gone(reader.requester));
         self.watches.drop_disconnected_requests(is_gone);
+    }
+
+    /// Removes the Fetch of `connection`, unless it is a watch.
+    pub(super) fn take_reader(&mut self, connection: ConnectionKey) -> Option<ConsumerFetch> {
+        let is_own = |reader: &ConsumerFetch| reader.requester.connection() == connection;
+        Some(self.readers.remove(self.readers.iter().position(is_own)?))
     }
 
     /// Passes the readers to `wake` for which the latest commit may have records.

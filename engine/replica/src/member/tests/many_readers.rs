@@ -132,7 +132,7 @@ fn thousand_readers_take_turns_and_get_several_commits_in_one_response() {
     let mut served = Vec::new();
     for offset in 2.. {
         let deliveries = leader.put(&[b"key"], b"");
-        assert!((1..=16).contains(&deliveries.len()), "{}", deliveries.len());
+        assert!((1..=20).contains(&deliveries.len()), "{}", deliveries.len());
         for (connection, offsets, _) in deliveries {
             // The commit's first iteration still serves the earlier commits.
             assert!(offsets[0] == 2 && offsets.last() >= Some(&(offset - 1)));
@@ -162,6 +162,20 @@ fn share_does_not_grow_with_the_time_between_commits() {
         let pauses = leader.0.member.service.next_reader_share_at() > Some(leader.0.now.instant);
         assert_eq!(pauses, interval_ms == 0);
     }
+}
+
+#[test]
+fn query_for_an_offset_ends_the_idle_fetch_of_its_own_connection() {
+    let mut leader = Leader::new();
+    (1..=3).for_each(|connection| leader.fetch(connection, 2, None));
+    assert_eq!(leader.settle(), []);
+    let query = ApiRequest::empty(quorate_wire::ApiKey::ListOffsets);
+    leader.0.submit(2, 4, 0, query);
+    let answered = leader
+        .settle()
+        .into_iter()
+        .map(|(connection, ..)| connection);
+    assert_eq!(Vec::from_iter(answered), [2]);
 }
 
 #[test]

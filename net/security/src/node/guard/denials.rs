@@ -58,6 +58,7 @@ impl Guard {
         (user, address): (&Principal, IpAddr),
         api: ApiKey,
         (resource, operation): Right,
+        is_about_group: bool,
     ) {
         self.denial_stats
             .denied_requests
@@ -66,6 +67,7 @@ impl Guard {
         if let Some(suppressed) = lines.unwrap_or_else(PoisonError::into_inner).admit(now) {
             let resource = match resource {
                 Resource::Cluster => "cluster",
+                Resource::Topic if is_about_group => "group",
                 Resource::Topic => "topic",
             };
             tracing::warn!(

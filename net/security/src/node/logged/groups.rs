@@ -127,7 +127,9 @@ impl Guard {
         let view = self.log_access_view.load();
         let allows =
             |version: &AccessSnapshot| version.tables_view().allows_group(user, group, operation);
+        // No group has the empty name. The commands ask for it to detect a follower.
         self.settings.rules_file.is_none()
+            || group.is_empty() && operation == Operation::Describe
             || self.is_super_user(user.0)
             || view
                 .latest_snapshot

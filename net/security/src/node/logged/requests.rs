@@ -10,6 +10,7 @@ use crate::node::change::is_from_cli;
 use crate::node::guard::Guard;
 use crate::node::principal::{ANONYMOUS, Principal};
 use crate::node::rule_ref::describe_acls_response;
+use crate::node::secret::SECRET_PRINCIPAL;
 use crate::node::unsecured::answer_without_security;
 use crate::node::user_list::describe_users;
 use crate::tls::channel::Channel;
@@ -26,7 +27,7 @@ const ANONYMOUS_DENIED_MESSAGE: &str = "without an authorizer, a node lists its 
                        clients that authenticate with a certificate or a login";
 
 const NO_AUTHORIZER_MESSAGE: &str = "the ACL would have no effect, because the node has no \
-    authorizer. Set authorizer.class.name. To add ACLs before that, start the node with --insecure";
+    authorizer. Use --secret or authorizer.class.name. To add ACLs before that, use --insecure";
 
 const LIST_QUEUE_FULL_MESSAGE: &str =
     "too many requests to list users or ACLs are pending on this node. Try again later";
@@ -176,7 +177,8 @@ impl Guard {
             .iter()
             .map(|one| Principal::from_user_name(&one.name));
         let is_administrator = self.is_super_user(sender) || self.settings.rules_file.is_none();
-        is_administrator && removed.any(|user| sender.matches_name(&user.name))
+        let has_login = sender.name != SECRET_PRINCIPAL;
+        is_administrator && has_login && removed.any(|user| sender.matches_name(&user.name))
     }
 
     /// Returns whether an ordinary user is trying to change a super user.

@@ -18,6 +18,16 @@ use std::time::Duration;
 pub const SECRET_PRINCIPAL: &str = "User:CN=quorate-secret";
 const COMMON_NAME: &str = "quorate-secret";
 
+/// Refuses a login name that would make its owner a holder of the secret.
+pub(in crate::node) fn check_not_reserved(login_name: &str) -> Result<(), SecurityError> {
+    if SECRET_PRINCIPAL.strip_prefix("User:") != Some(login_name) {
+        return Ok(());
+    }
+    Err(SecurityError::new(format!(
+        "the user name {login_name} is reserved for the holders of the secret. Choose another name"
+    )))
+}
+
 const KEY_DERIVATION_LABEL: &[u8] = b"quorate ca key 1";
 
 /// The bytes around a P-256 private key in an `ECPrivateKey` of RFC 5915.
@@ -31,6 +41,8 @@ const BACKDATING: Duration = Duration::from_hours(24);
 const VALIDITY: Duration = Duration::from_hours(90 * 24);
 
 pub(super) struct Authority {
+    /// The hash of the public key with which the name of the CA ends.
+    pub id: u64,
     parameters: CertificateParams,
     key: KeyPair,
 }
@@ -66,7 +78,11 @@ impl Authority {
         parameters.not_after = date_time_ymd(9999, 12, 30);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Ok(Self { parameters, key })
+        Ok(Self {
+            id,
+            parameters,
+            key,
+        })
     }
 
     pub(super) fn certificate_pem(&self) -> Result<String, SecurityError> {
