@@ -211,7 +211,7 @@ fn assert_state_opens_whole(state_version: u16, creator: &str) {
         let path = |name| fixture.path().join(name);
         let expected = fs::read(path("responses.json")).unwrap();
         let expected: Vec<Value> = serde_json::from_slice(&expected).unwrap();
-        let mut members = Members::new(1, "");
+        let mut members = Members::new(1, "--insecure");
         fs::rename(path("m0.etcd"), members.path("m0.etcd")).unwrap();
         assert_serves(&mut members, state_version, &expected);
         assert_restores(&path("backup"), state_version, &expected);

@@ -248,5 +248,11 @@ fn saved_login_is_replaced_only_on_request_and_shows_its_own_groups() -> TestRes
         listed.contains("ann-1") && !listed.contains("anna-1"),
         "{listed}"
     );
+
+    quorum.add_user("backup", &["--backup"]);
+    let listed = quorum
+        .as_user("backup", &["group", "list"])
+        .expect_success();
+    assert_eq!(listed.matches("-1 ").count(), 2, "{listed}");
     Ok(())
 }

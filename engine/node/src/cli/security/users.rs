@@ -105,7 +105,6 @@ fn check_nothing_is_replaced(user: &UserArgs, dir: &Path) -> Result<(), CliError
 fn requested_rules(args: &AddUserArgs) -> Result<Vec<Rule>, SecurityError> {
     use Operation::{Alter, Describe, DescribeConfigs, Read, Write};
     let topic = Pattern::Topic("*".to_owned());
-    let all_groups = Pattern::Group("*".to_owned());
     let mut grants = Vec::new();
     grants.extend(
         args.keys
@@ -116,7 +115,6 @@ fn requested_rules(args: &AddUserArgs) -> Result<Vec<Rule>, SecurityError> {
     if args.backup {
         grants.extend([(Read, &topic), (DescribeConfigs, &topic)]);
         grants.extend([(Describe, &Pattern::Cluster), (Alter, &Pattern::Cluster)]);
-        grants.push((Describe, &all_groups));
     }
     if args.user.name == "*" && !grants.is_empty() {
         return Err(SecurityError::new(

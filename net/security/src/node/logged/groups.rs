@@ -125,8 +125,15 @@ impl Guard {
         operation: Operation,
     ) -> bool {
         let view = self.log_access_view.load();
-        let allows =
-            |version: &AccessSnapshot| version.tables_view().allows_group(user, group, operation);
+        // A backup would otherwise lack the offsets of the groups that its user cannot see.
+        let is_backup = operation == Operation::Describe
+            && (self.principal_permissions(&view, user.0, user.1))
+                .has(Resource::Cluster, Operation::Alter);
+        let allows = |version: &AccessSnapshot| {
+            version
+                .tables_view()
+                .allows_group(user, group, operation, is_backup)
+        };
         // No group has the empty name. The commands ask for it to detect a follower.
         self.settings.rules_file.is_none()
             || group.is_empty() && operation == Operation::Describe
