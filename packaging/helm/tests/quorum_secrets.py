@@ -8,12 +8,10 @@ from writer import UPGRADE_PAUSE_SECONDS_MAX, Writer
 
 
 def assert_peer_port_needs_the_secret(release: Release) -> None:
-    backup = release.files / "backup"
     peers = ",".join(f"{release.host(index)}:{release.peer_port}" for index in range(3))
-    save = QUORATE, "snapshot", "save", str(backup), f"--bootstrap-controller={peers}"
-    assert attempt(*save, seconds=20).returncode != 0 and not backup.exists()
-    run(*save, f"--secret={release.secret}")
-    backup.unlink()
+    describe = QUORATE, "quorum", "describe", f"--bootstrap-controller={peers}"
+    assert attempt(*describe, seconds=20).returncode != 0
+    run(*describe, f"--secret={release.secret}")
 
 
 def add_user(release: QuorateRelease) -> None:

@@ -67,6 +67,10 @@ impl Leader {
                 let offsets = record_offsets(&partition.records.concat());
                 let connection = answer.origin.connection.number();
                 deliveries.push((connection, offsets, partition.next_offset.0));
+            } else if let Work::Answer(answer) = &work
+                && let Some(ApiResponse::ListOffsets(_)) = answer.response()
+            {
+                // Only the Fetch in front of it matters here.
             } else if let Work::Check(job) = work {
                 let done = job.run(&mut Decompressor::new());
                 self.0.member.on_checked(self.0.now, done);
