@@ -278,7 +278,7 @@ fn node_that_has_missed_a_step_of_the_secret_is_reported_until_it_has_the_file()
             own.compare_checksums(now, 2, "h:1", (0, other.settings_checksum()));
         }
         let reported = format!("{:?}", problems.current(Instant(0).plus_ms(60_000)));
-        assert_eq!(reported.contains("its secret file differs"), is_reported);
+        assert_eq!(reported.contains("its secret file"), is_reported);
     }
 }
 

@@ -91,13 +91,14 @@ def closing(release: Release, writer: Writer) -> None:
         assert release.ready_pods() == before
     with writer.step("give the voters the secret", UPGRADE_PAUSE_SECONDS_MAX):
         release.upgrade("insecure=false", "secret.migration=start")
+        if isinstance(release, QuorateRelease):
+            switch = "/quorate", "security", "switch", "--bootstrap-server=localhost:9094"
+            release.kubectl("exec", "db-0", "--", *switch)
         release.wait_for_archive_run()
     release.load_secret()
     if isinstance(release, QuorateRelease):
         release.client_port = 9094
         with writer.step("require logins", UPGRADE_PAUSE_SECONDS_MAX):
-            switch = "/quorate", "security", "switch", "--bootstrap-server=localhost:9094"
-            release.kubectl("exec", "db-0", "--", *switch)
             release.upgrade("secret.migration=finish")
             add_user(release)
         release.client_port = 9092

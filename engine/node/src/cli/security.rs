@@ -9,6 +9,7 @@ mod log;
 mod nodes;
 mod password;
 mod secret;
+mod user_rules;
 mod users;
 
 pub(super) use copy::copy_user_and_acl_files;
@@ -24,7 +25,7 @@ use nodes::list_from_any_node;
 use quorate_client::Client;
 use quorate_format::wall_clock::unix_secs;
 use quorate_net::access::{exactly, list_rules};
-use quorate_security::{Change, Files, Rule, SecurityError, change_file, parse_rules};
+use quorate_security::{Change, Files, Pattern, Rule, SecurityError, change_file, parse_rules};
 use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::DeleteAclsRequest;
 use std::path::Path;
@@ -47,6 +48,7 @@ pub(super) fn run_acl_command(command: &AclCommand) -> Result<(), CliError> {
         AclCommand::Add(args) => {
             let rules = all_rules(args);
             rules.iter().try_for_each(Rule::check_has_effect)?;
+            rules.iter().try_for_each(check_denies_no_list)?;
             match &args.place.file {
                 Some(path) => apply_change_to_file(path, &Change::Rules(rules, Vec::new())),
                 None => log::commit_change(&args.place.bootstrap, async |client| {
@@ -71,6 +73,21 @@ pub(super) fn run_acl_command(command: &AclCommand) -> Result<(), CliError> {
             }
             None => list_from_any_node(&place.bootstrap, &list_rules())?,
         }),
+    }
+}
+
+/// Refuses a deny rule whose resource looks like a list, because it would deny none of its parts.
+fn check_denies_no_list(rule: &Rule) -> Result<(), SecurityError> {
+    match &rule.pattern {
+        Pattern::Keys(name) | Pattern::Group(name) | Pattern::GroupPrefix(name)
+            if rule.is_deny && name.contains(',') =>
+        {
+            Err(SecurityError::new(format!(
+                "an ACL names one resource, so `{rule}` would deny none of those that it lists. \
+                 Add an ACL for each"
+            )))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -249,10 +249,26 @@ fn saved_login_is_replaced_only_on_request_and_shows_its_own_groups() -> TestRes
         "{listed}"
     );
 
-    quorum.add_user("backup", &["--backup"]);
-    let listed = quorum
-        .as_user("backup", &["group", "list"])
-        .expect_success();
+    // The backup needs all groups, also those that are denied to its short name.
+    quorum.add_user("an", &["--backup"]);
+    let listed = quorum.as_user("an", &["group", "list"]).expect_success();
     assert_eq!(listed.matches("-1 ").count(), 2, "{listed}");
+    Ok(())
+}
+
+#[test]
+fn new_user_gets_no_group_of_another_and_is_told_of_earlier_rights() -> TestResult {
+    let quorum = SecretQuorum::start(1, &[])?;
+    let earlier = "allow READ topic * User:order";
+    quorum.as_admin(&["acl", "add", "allow READ group:orders * User:shop", earlier]);
+    let dir = quorum.path("order");
+    let added = quorum.try_as_admin(&["user", "add", "order", "--keys", "order/", "--save", &dir]);
+    assert!(added.stderr.contains(earlier), "{added:?}");
+    for (group, is_allowed) in [("order-1", true), ("orders", false)] {
+        let reset = quorum.as_user("order", &["group", "reset", group, "--to", "latest"]);
+        assert_eq!(reset.status.success(), is_allowed, "{reset:?}");
+    }
+    let list = quorum.try_as_admin(&["acl", "add", "deny ALL keys:a/,b/ * User:order"]);
+    assert!(list.stderr.contains("Add an ACL for each"), "{list:?}");
     Ok(())
 }

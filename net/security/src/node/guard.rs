@@ -466,13 +466,17 @@ impl Guard {
         }
         let since = *seen.config_mismatch_since.entry(node).or_insert(now);
         if now.ms_since(since) >= CONFIG_MISMATCH_GRACE_MS {
+            let other_secret = format!(
+                "its secret file or its settings for ACLs differ from those of node {}. Copy the \
+                 newest secret file to all nodes, before you restart any or take the next step",
+                self.settings.node_id
+            );
             let text = if has_other_files {
                 "its users or ACLs differ from those of this node. Compare `quorate user list \
                      --file` and `quorate acl list --file` on both nodes, and \
                      authorizer.class.name"
             } else if self.settings.secret_file.is_some() {
-                "its secret file differs from that of this node, or its settings for ACLs do. Copy \
-                 the newest secret file to all nodes, before you restart any or take the next step"
+                &other_secret
             } else {
                 "its super.users or allow.everyone.if.no.acl.found differs from that of this \
                      node. Give all nodes the same values"

@@ -51,12 +51,20 @@ fn fetch_access_status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> 
     })
 }
 
+/// Runs `call` against the leader.
+pub(super) fn with_leader(
+    bootstrap: &Bootstrap,
+    call: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    with_leader_client(bootstrap, Duration::ZERO, call)
+}
+
 /// Runs `commit` against the leader and prints a confirmation.
 pub(super) fn commit_change(
     bootstrap: &Bootstrap,
     commit: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    with_leader_client(bootstrap, Duration::ZERO, commit)?;
+    with_leader(bootstrap, commit)?;
     print_lines(&["committed the change".to_owned()])
 }
 

@@ -3,7 +3,7 @@
 use super::client_files::{CLIENT_FILE_NAME, LIBRDKAFKA_FILE_NAME, PendingClientFiles};
 use super::nodes::list_from_any_node;
 use super::password::{generate_password, read_password};
-use super::{add_rules, apply_change_to_file, entry_not_found_error, log};
+use super::{add_rules, apply_change_to_file, entry_not_found_error, log, user_rules};
 use crate::cli::CliError;
 use crate::cli::args::{AddUserArgs, UserArgs, UserCommand};
 use crate::cli::connect::client_security;
@@ -55,8 +55,7 @@ pub(in crate::cli) fn run_user_command(command: &UserCommand) -> Result<(), CliE
 fn add_user(args: &AddUserArgs) -> Result<(), CliError> {
     let rules = requested_rules(args)?;
     let Some(dir) = &args.save else {
-        let request = set_password_request(&args.user.name, &read_password()?);
-        return change_user(&args.user, request, &rules);
+        return set_password(&args.user, &read_password()?, &rules);
     };
     if !args.replace {
         check_nothing_is_replaced(&args.user, &with_home(dir))?;
@@ -68,7 +67,7 @@ fn add_user(args: &AddUserArgs) -> Result<(), CliError> {
     // The files come first, so that a directory without space cannot lose a valid password.
     let login = (&*args.user.name, &*password);
     let files = PendingClientFiles::write(&with_home(dir), login, servers, &client_security())?;
-    change_user(&args.user, set_password_request(login.0, login.1), &rules)?;
+    set_password(&args.user, &password, &rules)?;
     files.publish()?;
     let [client, librdkafka] = [CLIENT_FILE_NAME, LIBRDKAFKA_FILE_NAME].map(|it| dir.join(it));
     print_lines(&[
@@ -78,6 +77,16 @@ fn add_user(args: &AddUserArgs) -> Result<(), CliError> {
         ),
         format!("{} is for clients on librdkafka", librdkafka.display()),
     ])
+}
+
+/// Adds the user or changes its password, and reviews the ACLs that it then has.
+fn set_password(user: &UserArgs, password: &str, rules: &[Rule]) -> Result<(), CliError> {
+    let before = user_rules::stored_rules(user);
+    change_user(user, set_password_request(&user.name, password), rules)?;
+    if !rules.is_empty() {
+        user_rules::warn_of_other_rights(user, &before, rules);
+    }
+    user_rules::deny_groups_of_others(user, &before)
 }
 
 /// Fails if a generated password would lock out running clients, or overwrite saved files.

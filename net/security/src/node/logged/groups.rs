@@ -129,14 +129,12 @@ impl Guard {
         let is_backup = operation == Operation::Describe
             && (self.principal_permissions(&view, user.0, user.1))
                 .has(Resource::Cluster, Operation::Alter);
-        let allows = |version: &AccessSnapshot| {
-            version
-                .tables_view()
-                .allows_group(user, group, operation, is_backup)
-        };
+        let allows =
+            |version: &AccessSnapshot| version.tables_view().allows_group(user, group, operation);
         // No group has the empty name. The commands ask for it to detect a follower.
         self.settings.rules_file.is_none()
             || group.is_empty() && operation == Operation::Describe
+            || is_backup
             || self.is_super_user(user.0)
             || view
                 .latest_snapshot

@@ -158,9 +158,9 @@ impl SecurityFileImport {
         }
         // The consumers of an existing quorum must keep their groups. One with a secret has none
         // that log in yet.
-        let is_new = self.migration_time_ms.is_none() || guard.settings.secret_file.is_some();
         let is_restored = editor.tables_view().has_flag(OMITTED_FROM_BACKUP_FLAG);
-        if is_new && !is_restored && !guard.settings.allows_without_rule {
+        let is_new = self.migration_time_ms.is_none() && !is_restored;
+        if (is_new || guard.settings.secret_file.is_some()) && !guard.settings.allows_without_rule {
             editor.require_group_acls();
         }
         editor.set_flag(OMITTED_FROM_BACKUP_FLAG, false);

@@ -336,17 +336,16 @@ impl<'a> AccessTablesView<'a> {
     /// Returns whether a principal may perform `operation` on a consumer group.
     ///
     /// A matching deny rule always wins. An allow rule is required only for the principals listed
-    /// in [`GROUP_RESTRICTED_USERS_ROW`], unless `is_implied_by_cluster`.
+    /// in [`GROUP_RESTRICTED_USERS_ROW`].
     pub(super) fn allows_group(
         self,
         (principal, host): (&'a Principal, IpAddr),
         group: &str,
         operation: Operation,
-        is_implied_by_cluster: bool,
     ) -> bool {
         let is_limited = matching_principal_names(principal)
             .any(|name| self.is_set_member(GROUP_RESTRICTED_USERS_ROW, name.as_bytes()));
-        let mut is_allowed = is_implied_by_cluster;
+        let mut is_allowed = false;
         let rules = self.applicable_rules(principal, host);
         for rule in rules.filter(|rule| rule.resource_type == RESOURCE_TYPE_GROUP) {
             let is_it = [Operation::All, operation].contains(&rule.operation);

@@ -148,10 +148,9 @@ fn user_with_permissions_stays_group_restricted_after_last_group_acl_is_removed(
         editor.tables_view().check_invariants();
         editor.remove_rule(&rule);
         editor.tables_view().check_invariants();
-        let is_free =
-            editor
-                .tables_view()
-                .allows_group((&ann, host), "other", Operation::Read, false);
+        let is_free = editor
+            .tables_view()
+            .allows_group((&ann, host), "other", Operation::Read);
         assert_eq!(is_free, !allows_without_rule && !has_password);
     }
 }
