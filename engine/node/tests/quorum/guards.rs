@@ -308,10 +308,9 @@ fn unprivileged_user_can_describe_the_cluster_and_failed_logins_are_delayed() ->
 
 #[test]
 fn access_change_is_synchronous_and_removing_a_missing_entry_fails() -> TestResult {
-    let secured = Secured::start(1)?;
+    let secured = Secured::with_access_in_log(1)?;
     let client =
         |arguments: &[&str], input| run(secured.voters.client(arguments), input, WAIT_TIMEOUT);
-    let users = secured.voters.data_dir(1).join("users.txt");
     thread::scope(|scope| {
         for name in ["a", "b", "c", "d"] {
             scope.spawn(move || {
@@ -322,10 +321,11 @@ fn access_change_is_synchronous_and_removing_a_missing_entry_fails() -> TestResu
         }
     });
     assert_eq!(
-        fs::read_to_string(&users)?
-            .matches("iterations=4096 ")
+        client(&["user", "list"], "")
+            .expect_success()
+            .lines()
             .count(),
-        10
+        5
     );
     client(&["user", "add", "alice"], "another\n").expect_success();
     assert!(connect(&secured, 1, &secured.security(PLAIN)?).is_err());
@@ -377,6 +377,7 @@ fn user_changes_its_own_password() -> TestResult {
         1,
         "allow ALTER cluster * alice\nallow ALL topic * alice\nallow ALL topic * bob",
     )?;
+    secured.switch();
     let mut add = Command::new(QUORATE);
     add.args([
         "user",
@@ -389,7 +390,7 @@ fn user_changes_its_own_password() -> TestResult {
         .arg(secured.settings_file(PLAIN)?);
     assert_eq!(
         run(add, "another\n", WAIT_TIMEOUT).expect_success(),
-        "changed node 1\n"
+        "committed the change\n"
     );
     let changed = secured.file("changed.properties");
     fs::write(
@@ -444,27 +445,6 @@ fn acl_list_shows_the_rules_of_the_leader() -> TestResult {
     Ok(())
 }
 
-/// Without the name of the topic, the leader does not list its observers.
-#[test]
-fn acl_change_fails_if_it_may_not_have_reached_every_node() -> TestResult {
-    let secured = Secured::start(1)?;
-    let settings = secured.settings_file(AuthMethod::Certificate)?;
-    set_rules(&secured, 1, "allow ALTER cluster * alice\n")?;
-    let add = |topic| {
-        let mut add = Command::new(QUORATE);
-        add.args(["acl", "add", "allow READ topic * bob", "--topic", topic]);
-        add.args(["--bootstrap-controller", &secured.voters.peer_address(1)]);
-        add.arg("--command-config").arg(&settings);
-        add
-    };
-    let failed = run(add("other"), "", WAIT_TIMEOUT);
-    assert_eq!(failed.status.code(), Some(1));
-    assert_eq!(failed.stdout, "changed node 1\n", "{}", failed.stderr);
-    assert!(failed.stderr.contains("--topic"), "{}", failed.stderr);
-    run(add("__cluster_metadata"), "", WAIT_TIMEOUT).expect_success();
-    Ok(())
-}
-
 #[test]
 fn request_forwarded_to_a_hung_leader_ends_at_the_next_election() -> TestResult {
     let secured = Secured::of(fixed_voters(3).failure_detection(FailureDetection::Fixed))?;
@@ -515,37 +495,6 @@ fn cli_detects_that_the_wrong_node_answers_at_a_voters_address() -> TestResult {
     Ok(())
 }
 
-#[test]
-fn acl_change_right_after_an_election_reaches_a_late_reconnecting_observer() -> TestResult {
-    // With this timeout, the leader waits for observers much longer than the test pauses one.
-    let builder = voters(1)
-        .observers(1)
-        .setting("controller.quorum.fetch.timeout.ms=4000\n");
-    let mut secured = Secured::of(builder)?;
-    secured.voters.pause(2)?;
-    secured.voters.stop(1)?;
-    secured.voters.start(1)?;
-    wait_for("the voter leads", || secured.voters.describe(1));
-    let mut add = secured
-        .voters
-        .client(&["acl", "add", "allow READ topic * bob"]);
-    let mut add = secured.voters.spawn_helper_process("acl", &mut add)?;
-    let output = || fs::read_to_string(secured.voters.directory().join("acl.log"));
-    wait_for("the command waits for observers", || {
-        let is_waiting = output().ok()?.contains("waiting until the new leader");
-        (is_waiting || add.has_exited()).then_some(())
-    });
-    secured.voters.resume(2)?;
-    let status = wait_for("the command exits", || add.try_wait().expect("a status"));
-    let output = output()?;
-    assert!(status.success(), "{output}");
-    assert!(
-        output.contains("changed node 1\nchanged node 2\n"),
-        "{output}"
-    );
-    Ok(())
-}
-
 /// A false success would let the user log in again once the node has a SASL listener.
 #[test]
 fn node_without_sasl_does_not_treat_a_user_in_its_users_file_as_nonexistent() -> TestResult {
@@ -567,7 +516,7 @@ fn node_without_sasl_does_not_treat_a_user_in_its_users_file_as_nonexistent() ->
             "secret\n",
             WAIT_TIMEOUT,
         );
-        assert_refused(&changed, &["node 1", "no listener with a login"]);
+        assert_refused(&changed, &["--file"]);
     }
     Ok(())
 }
@@ -576,6 +525,7 @@ fn node_without_sasl_does_not_treat_a_user_in_its_users_file_as_nonexistent() ->
 #[test]
 fn long_polling_consumer_gets_no_records_after_losing_read_permission() -> TestResult {
     let secured = Secured::of(voters(1).setting("quorate.client.loops=0"))?;
+    secured.switch();
     let voters = &secured.voters;
     voters.append("first\n")?;
     let request = FetchRequest {

@@ -29,7 +29,6 @@ mod damaged_voters;
 mod dead_keys;
 mod deletion;
 mod discovery;
-mod duplicate_ids;
 mod embedded;
 mod embedded_counter;
 mod emptied_voters;

@@ -183,6 +183,10 @@ fn leader_spreads_consumers_over_the_live_replicas_of_their_rack() -> TestResult
         ([(); 4].map(|()| choose(&nodes)) == [3, 4, 3, 4]).then_some(())
     });
     // A replica neither redirects nor decides that an offset is out of range.
+    wait_for("the follower learns of the commit", || {
+        let records = Consumer::connect(&nodes, 2, "b").fetch(0).records;
+        records.iter().any(|part| !part.is_empty()).then_some(())
+    });
     Consumer::connect(&nodes, 2, "b").assert_served();
     let beyond = Consumer::connect(&nodes, 1, "b").fetch(1 << 40);
     assert_eq!(beyond.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);

@@ -2,8 +2,8 @@
 //! a leader which a majority confirms responds normally.
 
 use crate::common::{
-    Deadline, FailureDetection, RawClient, Secured, TOPIC, TestResult, WAIT_TIMEOUT, batch, call,
-    commit_offset, committed_offset, run, s, voters, wait_for, wait_within,
+    Deadline, RawClient, TOPIC, TestResult, batch, call, commit_offset, committed_offset, s,
+    voters, wait_for, wait_within,
 };
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_testbed::{Network, Voters};
@@ -205,29 +205,6 @@ fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResul
         voters.leader()?.high_watermark.0,
         end,
         "reads write nothing"
-    );
-    Ok(())
-}
-
-#[test]
-fn acl_change_does_not_trust_the_node_list_of_a_possibly_deposed_leader() -> TestResult {
-    let mut secured = Secured::of(
-        voters(2)
-            .failure_detection(FailureDetection::Fixed)
-            .setting("controller.quorum.progress.timeout.ms=600000"),
-    )?;
-    let voters = &mut secured.voters;
-    voters.append("first\n")?;
-    voters.kill(3 - voters.leader()?.leader_id)?;
-    let added = run(
-        voters.client(&["acl", "add", "allow READ topic * bob"]),
-        "",
-        WAIT_TIMEOUT,
-    );
-    assert_eq!(added.status.code(), Some(1));
-    assert!(
-        added.stderr.contains("only the leader can list"),
-        "{added:?}"
     );
     Ok(())
 }

@@ -37,7 +37,8 @@ fn sasl_node_restarts_with_the_same_config_while_acls_are_enabled_and_disabled()
     for id in [1, 2] {
         fs::create_dir(nodes.dir(id))?;
         fs::copy(&users, nodes.dir(id).join("users.txt"))?;
-        nodes.start_new(id, &[LOGINS]);
+        // Only with the opt-out does a node take ACLs that it does not enforce.
+        nodes.start_new(id, &[LOGINS, "--insecure"]);
     }
     nodes.wait_for_log(1, "ACLs in the log are in effect");
     nodes.until_done(&[

@@ -24,7 +24,7 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a voter that has just restarted may refuse logins, while it asks the others for the
 /// files that they have.
-const RESTARTED_NODE_TIMEOUT: Duration = Duration::from_secs(5);
+const RESTARTED_NODE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `call` with a client connected to the leader. The timeout is the longer of `deadline` and
@@ -78,18 +78,23 @@ fn fetch_node_access_status(address: &(String, u16)) -> Result<AccessStatus, Sec
     status.ok_or_else(|| SecurityError::new("the node is not secured"))
 }
 
+/// The status of each voter, or why it gave none.
+type VoterStatuses = Vec<(NodeId, Result<AccessStatus, SecurityError>)>;
+
+/// Asks all voters, and repeats that for a while if one does not respond.
 #[allow(clippy::disallowed_methods)] // commands may read the real clock
-fn wait_for_node_access_status(
-    nodes: &QuorumNodes,
-    id: NodeId,
-) -> Result<AccessStatus, SecurityError> {
+fn ask_all_voters(bootstrap: &Bootstrap) -> Result<(QuorumNodes, VoterStatuses), CliError> {
     let deadline = Instant::now() + RESTARTED_NODE_TIMEOUT;
     loop {
-        let status = nodes
-            .verified_address(id)
-            .and_then(fetch_node_access_status);
-        if status.is_ok() || Instant::now() >= deadline {
-            return status;
+        let nodes = discover_nodes(bootstrap, true)?;
+        let status = |id| {
+            nodes
+                .verified_address(id)
+                .and_then(fetch_node_access_status)
+        };
+        let statuses = Vec::from_iter(nodes.voters.iter().map(|&id| (id, status(id))));
+        if statuses.iter().all(|(_, status)| status.is_ok()) || Instant::now() >= deadline {
+            return Ok((nodes, statuses));
         }
         thread::sleep(RETRY_INTERVAL);
     }
@@ -98,11 +103,11 @@ fn wait_for_node_access_status(
 /// Returns the checksum of the voters' users and ACL files. Fails unless all voters respond, agree,
 /// and are ready to migrate.
 fn agreed_access_files_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
-    let nodes = discover_nodes(bootstrap, true)?;
+    let (nodes, statuses) = ask_all_voters(bootstrap)?;
     let mut faults: Vec<String> = nodes.incomplete_reason.iter().cloned().collect();
     let mut checksums: BTreeMap<i64, Vec<NodeId>> = BTreeMap::new();
-    for &id in &nodes.voters {
-        match wait_for_node_access_status(&nodes, id) {
+    for (id, status) in statuses {
+        match status {
             Err(error) => faults.push(format!("node {id}: {error}")),
             Ok(status) => {
                 faults.extend(status.obstacle.map(|why| format!("node {id}: {why}")));
@@ -116,7 +121,7 @@ fn agreed_access_files_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> 
             "the voters differ in users, ACLs, super.users or allow.everyone.if.no.acl.found. \
              These groups agree: {}. Compare `quorate user list --file` and `quorate acl list \
              --file`, and repeat the missing changes. A user that was added with --file on each \
-             node has different salts: add it again with --bootstrap-server",
+             node has different salts: copy one file to all nodes",
             groups.join(" and ")
         ));
     }
