@@ -93,7 +93,9 @@ def closing(release: Release, writer: Writer) -> None:
         release.upgrade("insecure=false", "secret.migration=start")
         if isinstance(release, QuorateRelease):
             switch = "/quorate", "security", "switch", "--bootstrap-server=localhost:9094"
-            release.kubectl("exec", "db-0", "--", *switch)
+            in_pod = "kubectl", f"--namespace={release.namespace}", "exec", "db-0", "--"
+            # The name server may still have the old address of the pod that has restarted last.
+            wait_until("the switch succeeds", lambda: attempt(*in_pod, *switch).returncode == 0)
         release.wait_for_archive_run()
     release.load_secret()
     if isinstance(release, QuorateRelease):

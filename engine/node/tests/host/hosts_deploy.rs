@@ -295,7 +295,6 @@ pub fn nodes_run_under_the_seccomp_profile_on_either_io_engine() -> TestResult {
     Ok(voters.stop_all()?)
 }
 
-/// Also covers the node, which replaces its user and ACL files in the same way as `user add`.
 pub fn users_file_can_be_replaced_under_the_seccomp_profile() -> TestResult {
     let voter = fixed_voter().format()?;
     for name in ["first", "second"] {

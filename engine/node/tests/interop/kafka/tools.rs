@@ -137,7 +137,7 @@ fn kafkas_tools_log_in_and_show_the_access_rules() -> TestResult {
     let add = [&["--bootstrap-server", &server][..], &add].concat();
     let added = run_tool(&kafka, "AclCommand", &add);
     let said = added.stdout + &added.stderr;
-    assert!(said.contains("quorate acl add"), "{said}");
+    assert!(said.contains("quorate security switch"), "{said}");
     Ok(())
 }
 
