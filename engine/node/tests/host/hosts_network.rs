@@ -48,7 +48,8 @@ pub fn a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6() -> TestResult {
     let peer = voter.port(1) + 100;
     let listeners = format!(
         "listeners=CLIENT://:{client},CONTROLLER://:{peer}\n\
-         advertised.listeners=CLIENT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}"
+         advertised.listeners=CLIENT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\n\
+         quorate.insecure=true"
     );
     voter.set(1, &listeners)?;
     voter.start_all()?;
