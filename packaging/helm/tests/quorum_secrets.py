@@ -96,13 +96,15 @@ def closing(release: Release, writer: Writer) -> None:
             in_pod = "kubectl", f"--namespace={release.namespace}", "exec", "db-0", "--"
             # The name server may still have the old address of the pod that has restarted last.
             wait_until("the switch succeeds", lambda: attempt(*in_pod, *switch).returncode == 0)
-        release.wait_for_archive_run()
+        else:
+            release.wait_for_archive_run()
     release.load_secret()
     if isinstance(release, QuorateRelease):
         release.client_port = 9094
         with writer.step("require logins", UPGRADE_PAUSE_SECONDS_MAX):
             release.upgrade("secret.migration=finish")
             add_user(release)
+            release.wait_for_archive_run()
         release.client_port = 9092
     with writer.step("end the migration", UPGRADE_PAUSE_SECONDS_MAX):
         release.upgrade("secret.migration=")
