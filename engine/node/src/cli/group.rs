@@ -14,8 +14,8 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 
 const PERMISSIONS_HINT: &str = "A user needs DESCRIBE on the topic to see groups, READ to reset \
-                                them, and DELETE to delete them. The group may also need an \
-                                ACL of its own, or be denied. A log with records=kraft has no groups";
+                                them, and DELETE to delete them. The group may also need an ACL \
+                                of its own, or be denied. A log with records=kraft has no groups";
 
 #[derive(Serialize)]
 struct Group {

@@ -332,7 +332,7 @@ fn large_group_has_one_flush_if_dsync_is_only_for_single_writes(engine: Engine) 
     fixture.run(|_| ()).1.expect("a durable group");
     fixture.executor.limit_method_to_single_writes(true);
     for (value, expected) in [
-        (&[7; 5000][..], &[DATA, ENTRY, FLUSH][..]),
+        (&[7; 9000][..], &[DATA, ENTRY, FLUSH][..]),
         (b"value", &[ENTRY]),
     ] {
         let dir = scratch_dir();
