@@ -68,9 +68,9 @@ use quorate_ring::AlignedBuf;
 use std::collections::VecDeque;
 use std::mem;
 
-/// The interval for [`LogWriter::settle`]. Batches should be in place within 200 ms of their
-/// commit, and this leaves half of that time to the disk.
-pub const JOURNAL_SETTLE_INTERVAL_MS: u64 = 100;
+/// The interval for [`LogWriter::settle`]. Batches should be in place and recorded within 200 ms
+/// of their commit, which takes two intervals and one write.
+pub const JOURNAL_SETTLE_INTERVAL_MS: u64 = 90;
 
 /// The next I/O to start.
 #[derive(Debug)]
@@ -466,9 +466,9 @@ impl<D: Disk> LogWriter<D> {
         self.state == WriterState::Open && !self.active_segment.journal.is_settled()
     }
 
-    /// Schedules the writes that put all submitted batches in their place, and record that in the
-    /// journal. Call this every [`JOURNAL_SETTLE_INTERVAL_MS`] while
-    /// [`Self::has_unsettled_batches`] is true.
+    /// Schedules the write that puts all submitted batches in their place. Also schedules an entry
+    /// that records the placement of the last call, unless a group has done that. Call this every
+    /// [`JOURNAL_SETTLE_INTERVAL_MS`] while [`Self::has_unsettled_batches`] is true.
     pub fn settle(&mut self) {
         self.active_segment.journal.settle();
     }

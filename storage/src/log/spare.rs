@@ -81,6 +81,10 @@ pub(crate) fn draw_run_id<D: Disk>(disk: &D) -> io::Result<u64> {
     Ok((id >> 64) as u64 ^ id as u64)
 }
 
+/// The blocks in each write of a new journal. Preparing and writing a whole one at once delays the
+/// concurrent commits by a millisecond, which under a high load is their 99th percentile.
+const JOURNAL_STEP_BLOCKS: u64 = 8;
+
 /// Writes all blocks of the journal, with entry 0 in the first. Returns the run id.
 fn write_new_journal<D: Disk>(
     disk: &D,
@@ -91,13 +95,18 @@ fn write_new_journal<D: Disk>(
 ) -> Result<u64, StorageError> {
     let run_id = draw_run_id(disk).during(Operation::Read, path)?;
     let blocks = layout.journal_blocks();
-    let mut journal = AlignedBuf::zeroed(blocks as usize * BLOCK_BYTES);
-    let (first, rest) = journal.split_at_mut(BLOCK_BYTES);
-    JournalEntry::of_spare(run_id).encode(identity, blocks, EntryBody::Batches(&[]), first);
-    stamp_empty_blocks(blocks, 1, rest);
-    let at = layout.data_capacity_bytes();
-    write_blocks(file, &journal, at)
-        .map_err(|source| StorageError::new(Operation::Write, path, at, source))?;
+    let mut step = AlignedBuf::zeroed(blocks.min(JOURNAL_STEP_BLOCKS) as usize * BLOCK_BYTES);
+    for first in (0..blocks).step_by(JOURNAL_STEP_BLOCKS as usize) {
+        step.set_len((blocks - first).min(JOURNAL_STEP_BLOCKS) as usize * BLOCK_BYTES);
+        stamp_empty_blocks(blocks, first, &mut step);
+        if first == 0 {
+            let (entry, body) = (JournalEntry::of_spare(run_id), EntryBody::Batches(&[]));
+            entry.encode(identity, blocks, body, &mut step[..BLOCK_BYTES]);
+        }
+        let at = layout.journal_position(first);
+        write_blocks(file, &step, at)
+            .map_err(|source| StorageError::new(Operation::Write, path, at, source))?;
+    }
     Ok(run_id)
 }
 

@@ -130,8 +130,10 @@ impl<D: Disk> Driver<D> {
     /// Puts all batches in their place and records that, as a node does when it has been idle.
     pub fn settle(&mut self) {
         self.run_until_idle().unwrap();
-        self.writer.settle();
-        self.run_until_idle().unwrap();
+        for _interval in 0..2 {
+            self.writer.settle();
+            self.run_until_idle().unwrap();
+        }
         assert!(!self.writer.has_unsettled_batches());
     }
 

@@ -81,7 +81,10 @@ pub fn logs() -> Vec<Log> {
         }
     }
     let overlapping = Script::overlapping(1, 9);
-    for script in [overlapping.with_final_placement(), overlapping] {
+    for script in [
+        overlapping.with_final_placement(),
+        overlapping.with_final_small_groups(),
+    ] {
         let Ran { disk, model } = run(&script, None, None).unwrap();
         logs.push(Log {
             is_closed: false,

@@ -183,6 +183,15 @@ impl Script {
         placed
     }
 
+    /// Returns a copy of this script whose last batches are only in the journal.
+    pub fn with_final_small_groups(&self) -> Self {
+        let mut unplaced = self.with_final_placement();
+        unplaced
+            .steps
+            .extend([same(1100), Settle, same(700), Settle]);
+        unplaced
+    }
+
     /// Removes all kills and restarts from this script.
     pub fn without_starts(mut self) -> Self {
         self.steps.retain(|step| !matches!(step, Kill | Restart));
@@ -377,8 +386,10 @@ impl Run {
             }
             Place => {
                 self.run_until_idle()?;
-                self.host.writer.settle();
-                self.run_until_idle()?;
+                for _interval in 0..2 {
+                    self.host.writer.settle();
+                    self.run_until_idle()?;
+                }
                 assert!(!self.host.writer.has_unsettled_batches());
                 Ok(())
             }

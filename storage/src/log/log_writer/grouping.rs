@@ -154,7 +154,7 @@ impl<D: Disk> LogWriter<D> {
         {
             return Some(blocks);
         }
-        active.journal.settle();
+        active.journal.make_room();
         None
     }
 

@@ -13,6 +13,9 @@
 //! Recording needs an entry, and so free blocks. Every other entry therefore leaves room for one
 //! without batches. That one is written when everything is placed, and frees the whole ring.
 //!
+//! Any group records the placements before it at no cost. An entry without batches costs a flush,
+//! so it is written only if no group has followed within one settling interval.
+//!
 //! The entry that begins a run is the only one in the ring, so one destroyed block could take it.
 //! If no group follows it soon, a second entry without batches does.
 
@@ -37,13 +40,23 @@ pub(super) struct JournalCursor {
     pub written: Boundary,
     placed: Boundary,
     recorded: Boundary,
-    /// The file position up to which batches should be placed and recorded without further delay.
-    due_position: u64,
+    /// The file position up to which batches should be placed without further delay.
+    placement_due_position: u64,
+    /// The file position up to which they should also be recorded.
+    record_due_position: u64,
     /// See [`journal_blocks_promised`].
     next_entry_blocks_min: u64,
-    /// Whether the ring has only the entry that began the run, and room for a second.
-    needs_second_entry: bool,
-    is_second_entry_due: bool,
+    second_entry: SecondEntry,
+}
+
+/// The state of the entry that follows the one with which the run began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SecondEntry {
+    /// It may still be that of a group.
+    Awaited,
+    Due,
+    /// It was submitted, or the ring is too small for it.
+    Settled,
 }
 
 impl JournalCursor {
@@ -60,10 +73,13 @@ impl JournalCursor {
             written: end,
             placed: end,
             recorded: Boundary { position, sequence },
-            due_position: position,
+            placement_due_position: position,
+            record_due_position: position,
             next_entry_blocks_min: journal_blocks_promised(end.sequence - sequence, false),
-            needs_second_entry: layout.record_entry_blocks() > 1,
-            is_second_entry_due: false,
+            second_entry: match layout.record_entry_blocks() {
+                1 => SecondEntry::Settled,
+                _ => SecondEntry::Awaited,
+            },
         }
     }
 
@@ -87,7 +103,7 @@ impl JournalCursor {
         self.submitted.sequence += blocks;
         self.submitted.position += bytes;
         self.next_entry_blocks_min = journal_blocks_promised(blocks, bytes > 0);
-        (self.needs_second_entry, self.is_second_entry_due) = (false, false);
+        self.second_entry = SecondEntry::Settled;
     }
 
     /// Returns whether the ring has room for the next entry, which takes `blocks`.
@@ -116,10 +132,19 @@ impl JournalCursor {
         self.placed = end;
     }
 
-    /// Asks for all submitted batches to be placed and recorded.
+    /// Asks for all submitted batches to be placed, and for those of the last call to be recorded.
     pub(super) fn settle(&mut self) {
-        self.due_position = self.submitted.position;
-        self.is_second_entry_due = self.needs_second_entry;
+        self.record_due_position = self.placement_due_position;
+        self.placement_due_position = self.submitted.position;
+        if self.second_entry == SecondEntry::Awaited {
+            self.second_entry = SecondEntry::Due;
+        }
+    }
+
+    /// Asks for all submitted batches to be placed and recorded, which frees the ring.
+    pub(super) fn make_room(&mut self) {
+        self.placement_due_position = self.submitted.position;
+        self.settle();
     }
 
     pub(super) fn has_unwritten_batches(&self) -> bool {
@@ -132,12 +157,13 @@ impl JournalCursor {
 
     /// Returns whether [`Self::settle`] would have nothing to ask for.
     pub(super) fn is_settled(&self) -> bool {
-        self.recorded.position == self.submitted.position && !self.needs_second_entry
+        self.recorded.position == self.submitted.position
+            && self.second_entry == SecondEntry::Settled
     }
 
     /// Returns whether [`Self::settle`] has asked for batches that are not written in place yet.
     pub(super) fn is_placement_due(&self) -> bool {
-        self.written.position < self.due_position
+        self.written.position < self.placement_due_position
     }
 
     /// Returns whether unwritten batches take half of the ring. They should then be placed, while
@@ -149,9 +175,9 @@ impl JournalCursor {
 
     /// Returns whether an entry should be written even if it has no batches.
     pub(super) fn is_record_due(&self) -> bool {
-        let is_placement_unrecorded = self.recorded.position < self.due_position
-            && self.recordable().position >= self.due_position;
-        is_placement_unrecorded || self.is_second_entry_due
+        let is_placement_unrecorded = self.recorded.position < self.record_due_position
+            && self.recordable().position >= self.record_due_position;
+        is_placement_unrecorded || self.second_entry == SecondEntry::Due
     }
 }
 

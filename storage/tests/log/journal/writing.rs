@@ -60,7 +60,9 @@ fn settling_places_the_batches_and_records_that_without_holding_up_a_commit() {
     let group = submit(&mut driver, SMALL, 7).remove(0);
     assert_eq!(finish(&mut driver, group), Some(4));
     assert_eq!(finish(&mut driver, placement), None);
-    let record = poll(&mut driver).remove(0);
+    driver.writer.settle();
+    let [record, placement] = <[_; 2]>::try_from(poll(&mut driver)).unwrap();
+    assert_eq!(finish(&mut driver, placement), None);
     assert!(record.data.is_none() && record.batch_bytes() == 0);
     let group = submit(&mut driver, SMALL, 8).remove(0);
     assert_eq!(finish(&mut driver, group), None);
@@ -69,6 +71,22 @@ fn settling_places_the_batches_and_records_that_without_holding_up_a_commit() {
     assert!(driver.writer.is_idle());
     let segment = driver.disk.durable_only().content(&log_path(0)).unwrap();
     assert!(segment[..5 * SMALL] == driver.read_all().concat());
+}
+
+#[test]
+fn steady_groups_need_no_entry_without_batches() {
+    let mut driver = log_with(1);
+    for tag in 0..20 {
+        driver.writer.settle();
+        for io in poll(&mut driver) {
+            assert!(io.entry.is_none(), "only a placement is due");
+            finish(&mut driver, io);
+        }
+        assert!(poll(&mut driver).is_empty());
+        for io in submit(&mut driver, SMALL, tag) {
+            finish(&mut driver, io);
+        }
+    }
 }
 
 #[test]
