@@ -10,9 +10,13 @@ use crate::disk::{DiskFile, read_full};
 use quorate_format::BatchHeader;
 use quorate_raft::Offset;
 use std::io;
+use std::ops::Range;
 
 /// The size of an `.index` entry.
 const ENTRY_BYTES: u64 = 8;
+
+/// The entries of one block.
+const ENTRIES_PER_READ: u64 = 512;
 
 /// A builder for the `.index` and `.timeindex` files of one segment.
 #[derive(Clone, Debug)]
@@ -133,30 +137,37 @@ pub(crate) struct IndexEntry {
 pub(crate) fn last_entry(file: &impl DiskFile, base: Offset) -> io::Result<Option<IndexEntry>> {
     match entry_count(file)? {
         0 => Ok(None),
-        count => read_entry(file, base, count - 1).map(Some),
+        count => Ok(read_entries(file, base, count - 1..count)?.pop()),
     }
 }
 
-/// Finds the last index entry whose batch ends at or before `offset`.
+/// Finds the last index entry whose batch ends at or before `offset`, and the entry after it.
 ///
 /// # Errors
 /// See [`last_entry`].
-pub(crate) fn find_entry(
+pub(crate) fn find_entry_and_next(
     file: &impl DiskFile,
     base: Offset,
     offset: Offset,
-) -> io::Result<Option<IndexEntry>> {
-    let mut found = None;
-    let mut low = 0;
-    let mut high = entry_count(file)?;
+) -> io::Result<[Option<IndexEntry>; 2]> {
+    let mut found = [None; 2];
+    let (mut low, mut high) = (0, entry_count(file)?);
+    // Single entries narrow the search down to one block, which is then read at once.
     while low < high {
+        let is_short = high - low <= ENTRIES_PER_READ;
         let middle = low + (high - low) / 2;
-        let entry = read_entry(file, base, middle)?;
-        if entry.last_offset <= offset {
-            found = Some(entry);
-            low = middle + 1;
+        let numbers = if is_short {
+            low..high
         } else {
-            high = middle;
+            middle..middle + 1
+        };
+        let entries = read_entries(file, base, numbers.clone())?;
+        let count = entries.partition_point(|entry| entry.last_offset <= offset);
+        if let Some(entry) = entries[..count].last() {
+            (found[0], low) = (Some(*entry), numbers.start + count as u64);
+        }
+        if let Some(entry) = entries.get(count) {
+            (found[1], high) = (Some(*entry), numbers.start + count as u64);
         }
     }
     Ok(found)
@@ -185,19 +196,23 @@ fn entry_count(file: &impl DiskFile) -> io::Result<u64> {
     Err(io::Error::from(io::ErrorKind::InvalidData))
 }
 
-fn read_entry(file: &impl DiskFile, base: Offset, number: u64) -> io::Result<IndexEntry> {
-    let mut bytes = [0; ENTRY_BYTES as usize];
-    if read_full(file, &mut bytes, number * ENTRY_BYTES)? < bytes.len() {
+fn read_entries(
+    file: &impl DiskFile,
+    base: Offset,
+    numbers: Range<u64>,
+) -> io::Result<Vec<IndexEntry>> {
+    let mut bytes = vec![0; ((numbers.end - numbers.start) * ENTRY_BYTES) as usize];
+    if read_full(file, &mut bytes, numbers.start * ENTRY_BYTES)? < bytes.len() {
         return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
     }
-    let [a, b, c, d, position @ ..] = bytes;
-    Ok(IndexEntry {
+    let decode = |&[a, b, c, d, position @ ..]: &[u8; ENTRY_BYTES as usize]| IndexEntry {
         last_offset: Offset(
             base.0
                 .saturating_add(u32::from_be_bytes([a, b, c, d]).into()),
         ),
         position: u32::from_be_bytes(position).into(),
-    })
+    };
+    Ok(bytes.as_chunks().0.iter().map(decode).collect())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
-use crate::log::index_file::find_entry;
+use crate::log::index_file::{IndexEntry, find_entry_and_next};
 use crate::log::journal::read_unplaced_batches;
 use crate::log::read_buffer::ReadBuffer;
 use crate::log::read_history::ReadHistory;
@@ -15,7 +15,7 @@ use crate::log::scan::{BatchScanner, READ_BUFFER_BYTES, ScanError, ScannedBatch}
 use crate::log::unplaced::UnplacedBatches;
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
-use quorate_format::BatchHeader;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
 use quorate_raft::{EpochStart, Generation, Offset};
 use quorate_ring::AlignedBuf;
 use std::io;
@@ -211,15 +211,17 @@ impl ReadPlan {
             .min(READ_BUFFER_BYTES);
         let scanner = BatchScanner::with_buffer(window, &file, 0, self.end_position, step);
         let mut scanner = scanner.during(Operation::Read, &path)?;
-        scanner.set_read_size(step);
+        // A long read first looks where its batch begins, because the index usually names the batch
+        // before it.
+        let is_long = step == READ_BUFFER_BYTES;
+        scanner.set_read_size(if is_long { 2 * BLOCK_BYTES } else { step });
         let first = self.seek_to_start_batch(disk, &mut scanner);
-        // The look-up may have shortened the step.
-        scanner.set_read_size(step);
-        if step < READ_BUFFER_BYTES {
-            scanner.set_batch_read_size(BATCH_READ_BYTES_MAX);
-        }
         let start = scanner.position();
         let first_needed = self.skip_large_batch(&mut scanner, first);
+        scanner.set_read_size(step);
+        if !is_long {
+            scanner.set_batch_read_size(BATCH_READ_BYTES_MAX);
+        }
         let mut next = self.copy_batches(&mut scanner, first_needed, out, go_on);
         if matches!(next, Err(ReadError::Corrupt { .. })) {
             // Without a journal, the segment may have been completed and sealed meanwhile. This
@@ -273,7 +275,8 @@ impl ReadPlan {
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Offset, ReadError> {
         while next < self.end_offset && (out.is_empty() || self.batch_fits(scanner, out.len())) {
-            let batch = match self.next_batch(scanner, next) {
+            let room = self.max_bytes.saturating_sub(out.len());
+            let batch = match self.next_batch(scanner, next, room) {
                 Ok(Some(batch)) if batch.header.end_offset() <= self.end_offset => batch,
                 Ok(None) if next <= self.start_offset => return Err(self.segment_gone_error()),
                 Err(error) if out.is_empty() => return Err(error),
@@ -298,16 +301,23 @@ impl ReadPlan {
     }
 
     /// Reads and validates the batch at offset `next`. Returns `None` at the end of the segment.
+    ///
+    /// It reads ahead only as far as batches of the same size would fit in `room`, because the
+    /// following read would fetch any other bytes again.
     fn next_batch<'a, F: DiskFile>(
         &self,
         scanner: &'a mut BatchScanner<&F>,
         next: Offset,
+        room: usize,
     ) -> Result<Option<ScannedBatch<'a>>, ReadError> {
         let position = scanner.position();
-        let batch = match scanner.next() {
-            Ok(batch) => batch,
-            Err(error) => return Err(self.convert_scan_error(error, position, next)),
-        };
+        let convert = |error| self.convert_scan_error(error, position, next);
+        if let Some(header) = scanner.peek().map_err(convert)? {
+            let bytes = (room - room % header.size).max(header.size) as u64;
+            let end = (position + BATCH_HEADER_BYTES as u64).saturating_add(bytes);
+            scanner.set_read_ahead_end(end);
+        }
+        let batch = scanner.next().map_err(convert)?;
         if let Some(batch) = &batch {
             self.check_offset_and_epoch(&batch.header, next)
                 .map_err(|fault| self.corruption_error(position, next, fault))?;
@@ -353,7 +363,26 @@ impl ReadPlan {
             SegmentFile::OffsetIndex,
         );
         let index = disk.open(&path, OpenMode::Read).ok()?;
-        let entry = find_entry(&index, self.segment_base_offset, self.start_offset).ok()??;
+        let found = find_entry_and_next(&index, self.segment_base_offset, self.start_offset);
+        let [entry, next] = found.ok()?;
+        // After a large batch, the next entry usually names the wanted batch itself.
+        let position = entry.map_or(0, |entry| entry.position);
+        let is_far = |next: &IndexEntry| {
+            next.position > position + READ_SIZE_MARGIN_BYTES as u64
+                && entry.is_none_or(|entry| entry.last_offset < self.start_offset)
+        };
+        let at_next = next
+            .filter(is_far)
+            .and_then(|next| Self::check_index_entry(scanner, next));
+        (at_next.filter(|(offset, _)| *offset <= self.start_offset))
+            .or_else(|| Self::check_index_entry(scanner, entry?))
+    }
+
+    /// Returns the base offset and the position of the batch that `entry` names, if it is there.
+    fn check_index_entry<F: DiskFile>(
+        scanner: &mut BatchScanner<&F>,
+        entry: IndexEntry,
+    ) -> Option<(Offset, u64)> {
         scanner.seek(entry.position);
         let header = match scanner.peek() {
             // A long read also fails at a bad block far after the entry.

@@ -48,6 +48,8 @@ pub(crate) struct BatchScanner<R> {
     read_bytes_max: usize,
     /// The size up to which one read may fetch the rest of a batch, even above that maximum.
     batch_read_bytes_max: usize,
+    /// The file position past which a read fetches only what is needed.
+    read_ahead_end: u64,
     /// A memory map that, if present, is used instead of `buffer`.
     mmap: Option<ReadOnlyMmap>,
     should_mmap: bool,
@@ -96,6 +98,7 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
             buffered_bytes: 0,
             read_bytes_max: usize::MAX,
             batch_read_bytes_max: 0,
+            read_ahead_end: u64::MAX,
             mmap: None,
             should_mmap: false,
             unplaced: UnplacedBatches::default(),
@@ -112,6 +115,11 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
     /// [`Self::set_read_size`].
     pub(crate) fn set_batch_read_size(&mut self, bytes: usize) {
         self.batch_read_bytes_max = bytes.next_multiple_of(BLOCK_BYTES);
+    }
+
+    /// Keeps reads from fetching bytes past `position` before they are needed.
+    pub(crate) fn set_read_ahead_end(&mut self, position: u64) {
+        self.read_ahead_end = position;
     }
 
     /// Reads the file anew from now on, as if `unplaced` were in their place, and not past `limit`.
@@ -253,10 +261,14 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
         let needed = (self.position - start) as usize + count;
         while self.buffered_bytes < needed {
             let missing = (needed - self.buffered_bytes).next_multiple_of(BLOCK_BYTES);
+            let at = start + self.buffered_bytes as u64;
+            let ahead = self.read_ahead_end.saturating_sub(at);
+            let ahead =
+                (ahead.min(self.buffer.len() as u64) as usize).next_multiple_of(BLOCK_BYTES);
             let step = missing
                 .min(self.batch_read_bytes_max)
-                .max(self.read_bytes_max);
-            let at = start + self.buffered_bytes as u64;
+                .max(self.read_bytes_max)
+                .min(missing.max(ahead));
             let free = &mut self.buffer[self.buffered_bytes..];
             let step = free.len().min(step);
             // Not up to the end of the file: a segment that is sealed meanwhile ends at the limit.

@@ -90,9 +90,25 @@ fn large_batches_are_read_once_in_steps_of_256_kib() {
         let steps = (4 * size as u64).div_ceil(256 << 10);
         let reads = driver.disk.counts().2 - before;
         assert!(
-            (steps..=steps + 1).contains(&reads),
+            (steps..=steps + 2).contains(&reads),
             "{reads} reads for batches of {size}"
         );
+    }
+}
+
+#[test]
+fn one_record_of_a_sealed_segment_costs_one_read_of_its_index_and_two_of_its_batch() {
+    let disk = SimDisk::new();
+    let mut driver = open(&disk, config(4 << 20)).unwrap();
+    let written = driver.fill(1, 9, 1_000_000);
+    drop(driver);
+    let driver = open(&disk, config(4 << 20)).unwrap();
+    for (offset, batch) in (0..8).zip(bytes_of(&written)) {
+        let plan = driver.index.plan(Offset(offset), 1, Offset(9)).unwrap();
+        let (.., before) = disk.counts();
+        assert!(plan.run(&disk).unwrap() == batch);
+        let reads = disk.counts().2 - before;
+        assert!((2..=3).contains(&reads), "{reads} reads at {offset}");
     }
 }
 
