@@ -9,7 +9,7 @@ use crate::api::messages::{
     MoveLeaderRequest, Revision, StatusResponse, Upgrade, action, alarm,
 };
 use crate::state::ids::member_id;
-use crate::state::keys::WorkBudget;
+use crate::state::keys::{KeyOrder, WorkBudget};
 use quorate_engine::client::ErrorCode;
 use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
@@ -147,6 +147,7 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Budget
             keys.scan(
                 KeyRange(&[0], &[0]),
                 hash_revision,
+                KeyOrder::Ascending,
                 &mut WorkBudget(usize::MAX),
                 |entry| {
                     bytes.clear();

@@ -1,7 +1,8 @@
 //! Frees compacted key versions in small batches, so that calls and commands can run in between.
 //!
 //! The batches run on the state machine's thread, because the allocator returns pages to the OS
-//! only from the thread that allocated them.
+//! only from the thread that allocated them. It also waits some seconds before it does so, and
+//! notices the time only when it is used. A quiet member therefore has to ask it.
 
 use super::member::Member;
 use crate::state::machine::EtcdStateMachine;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
+const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 /// The expected memory usage of a member, excluding its store.
 const BASELINE_MEMORY_BYTES: i64 = 256 << 20;
 const DEFRAGMENT_STEP_BYTES: i64 = 128 << 10;
@@ -16,6 +18,17 @@ const DEFRAGMENT_STEP_BYTES: i64 = 128 << 10;
 /// Frees compacted versions in an endless loop, and defragments the heap when resident memory far
 /// exceeds the store's size.
 pub async fn reclaim(member: Arc<Member>) {
+    tokio::join!(free_compacted_versions(&member), purge_free_pages());
+}
+
+async fn purge_free_pages() {
+    loop {
+        tokio::time::sleep(PURGE_INTERVAL).await;
+        mimalloc::collect(false);
+    }
+}
+
+async fn free_compacted_versions(member: &Member) {
     // The total of compacted bytes at the time of the last repack.
     let mut repacked_at = 0;
     loop {
@@ -45,8 +58,10 @@ pub async fn reclaim(member: Arc<Member>) {
             && resident_bytes().is_some_and(|used| used > 2 * bytes + BASELINE_MEMORY_BYTES)
         {
             repacked_at = given_up;
-            defragment_heap(&member).await;
+            defragment_heap(member).await;
         }
+        // A member that is stopping has nothing to give back.
+        let _ = member.node.read_stale(|_| mimalloc::collect(false)).await;
     }
 }
 

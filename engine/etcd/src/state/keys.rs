@@ -13,6 +13,7 @@
 use super::count_cache::CountCache;
 use super::entry::{Entry, EntryFields};
 use super::history::{Change, History};
+pub use super::tree::KeyOrder;
 use super::tree::{Tree, WalkAction, WalkItem};
 use crate::api::error::{Error, Result};
 use crate::api::interval::KeyRange;
@@ -213,10 +214,11 @@ impl MvccStore {
     fn walk_range<'a>(
         &'a self,
         keys: KeyRange<'_>,
+        order: KeyOrder,
         mut visit: impl FnMut(WalkItem<'a>) -> Result<WalkAction>,
     ) -> Result<()> {
         let mut result = Ok(());
-        self.latest_versions.walk(keys, |met| {
+        self.latest_versions.walk(keys, order, |met| {
             visit(met).unwrap_or_else(|error| {
                 result = Err(error);
                 WalkAction::Stop
@@ -235,7 +237,7 @@ impl MvccStore {
         steps: &mut WorkBudget,
         mut visit: impl FnMut(&Entry),
     ) -> Result<()> {
-        self.walk_range(keys, |met| {
+        self.walk_range(keys, KeyOrder::Ascending, |met| {
             match met {
                 WalkItem::Group(group)
                     if group.live_key_count == 0
@@ -253,17 +255,18 @@ impl MvccStore {
         })
     }
 
-    /// Visits the keys in a range as of `revision`, in key order, until `visit` returns `false`.
+    /// Visits the keys in a range as of `revision`, until `visit` returns `false`.
     /// The revision must not be compacted.
     pub fn scan(
         &self,
         keys: KeyRange<'_>,
         revision: i64,
+        order: KeyOrder,
         steps: &mut WorkBudget,
         mut visit: impl FnMut(&Entry) -> bool,
     ) -> Result<()> {
         self.assert_revision_readable(revision);
-        self.walk_range(keys, |met| {
+        self.walk_range(keys, order, |met| {
             Ok(match met {
                 WalkItem::Group(group)
                     if group.live_key_count == 0
@@ -322,7 +325,7 @@ impl MvccStore {
         steps: &mut WorkBudget,
     ) -> Result<usize> {
         let mut count = 0;
-        self.walk_range(keys, |met| {
+        self.walk_range(keys, KeyOrder::Ascending, |met| {
             steps.consume(1)?;
             count += match met {
                 WalkItem::Group(group) if group.last_create_or_delete_revision > revision => {
@@ -374,7 +377,7 @@ impl MvccStore {
     ) -> Result<Vec<&Change>> {
         assert!(revision > self.compact_revision);
         let mut changes = Vec::new();
-        self.walk_range(keys, |met| {
+        self.walk_range(keys, KeyOrder::Ascending, |met| {
             steps.consume(1)?;
             let mut next = match met {
                 WalkItem::Group(group) if group.last_write_revision < revision => {
@@ -557,7 +560,7 @@ impl MvccStore {
         let mut old = Vec::new();
         let mut next = None;
         self.latest_versions
-            .walk(KeyRange(from, &[0]), |met| match met {
+            .walk(KeyRange(from, &[0]), KeyOrder::Ascending, |met| match met {
                 WalkItem::Group(_) => WalkAction::Enter,
                 WalkItem::Key(entry) if bytes <= 0 => {
                     next = Some(entry.key().to_vec());

@@ -3,6 +3,7 @@
 use super::entry::Entry;
 use super::keys::{MvccStore, WorkBudget};
 use super::shown::FieldSelection;
+use super::tree::KeyOrder;
 use crate::api::error::Result;
 use crate::api::interval::KeyRange;
 use crate::api::messages::{RangeRequest, order, sort};
@@ -31,6 +32,10 @@ pub fn effective_limit(range: &RangeRequest) -> usize {
         .unwrap_or(usize::MAX)
 }
 
+fn sort_candidates_max(range: &RangeRequest) -> usize {
+    (effective_limit(range).saturating_mul(2)).saturating_add(SPARE_CANDIDATES)
+}
+
 /// Returns an upper bound on the number of entries that [`execute_range`] collects for `range`.
 pub fn result_entries_max(keys: &MvccStore, range: &RangeRequest) -> usize {
     let interval = KeyRange(&range.key, &range.range_end);
@@ -42,7 +47,7 @@ pub fn result_entries_max(keys: &MvccStore, range: &RangeRequest) -> usize {
     let all = now + (later.end - later.start) as usize;
     match () {
         () if range.count_only => 0,
-        () if needs_sorting(range) => all,
+        () if range.sort_target != sort::KEY => all.min(sort_candidates_max(range)),
         () => all.min(effective_limit(range).saturating_add(1)),
     }
 }
@@ -71,18 +76,21 @@ pub fn execute_range(
     steps: &mut WorkBudget,
 ) -> Result<RangeResult> {
     let limit = effective_limit(range);
-    let is_sorted = needs_sorting(range);
+    let is_sorted = range.sort_target != sort::KEY;
+    let key_order = match range.sort_order {
+        order::DESCEND if !is_sorted => KeyOrder::Descending,
+        _ => KeyOrder::Ascending,
+    };
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
     let interval = KeyRange(&range.key, &range.range_end);
     let revision = keys.resolve_read_revision(range.revision)?;
     let mut entries = Vec::new();
     let mut count = 0;
     let mut value_comparison_steps = 0;
-    // One entry beyond the limit shows that there are more.
-    let candidates_max = limit.saturating_mul(2).saturating_add(SPARE_CANDIDATES);
+    let candidates_max = sort_candidates_max(range);
     let mut has_all = !range.count_only;
     if has_all {
-        keys.scan(interval, revision, steps, |entry| {
+        keys.scan(interval, revision, key_order, steps, |entry| {
             count += 1;
             if within(
                 entry.mod_revision(),
@@ -100,6 +108,7 @@ pub fn execute_range(
                 sort_entries(&mut entries, range);
                 entries.truncate(limit + 1);
             }
+            // One entry beyond the limit shows that there are more.
             has_all = is_sorted || entries.len() <= limit;
             has_all
         })?;

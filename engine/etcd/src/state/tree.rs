@@ -67,6 +67,22 @@ pub enum WalkAction {
     Stop,
 }
 
+/// The order of the keys in a tree traversal.
+#[derive(Clone, Copy, PartialEq)]
+pub enum KeyOrder {
+    Ascending,
+    Descending,
+}
+
+impl KeyOrder {
+    fn arrange<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
+        std::iter::from_fn(move || match self {
+            Self::Ascending => items.next(),
+            Self::Descending => items.next_back(),
+        })
+    }
+}
+
 #[derive(Clone)]
 enum Node {
     Leaf(Vec<Entry>),
@@ -142,12 +158,14 @@ impl Node {
     fn walk<'a>(
         &'a self,
         (from, to): (Option<&[u8]>, Option<&[u8]>),
+        order: KeyOrder,
         visit: &mut impl FnMut(WalkItem<'a>) -> WalkAction,
     ) -> Option<()> {
         match self {
             Self::Leaf(entries) => {
                 let place = |key| search_entries(entries, key).unwrap_or_else(|gap| gap);
-                for entry in &entries[from.map_or(0, place)..to.map_or(entries.len(), place)] {
+                let entries = &entries[from.map_or(0, place)..to.map_or(entries.len(), place)];
+                for entry in order.arrange(entries.iter()) {
                     (visit(WalkItem::Key(entry)) != WalkAction::Stop).then_some(())?;
                 }
             }
@@ -155,14 +173,15 @@ impl Node {
                 let way = |key| child_index(subtrees, key);
                 let first = from.map_or(0, way);
                 let last = to.map_or(subtrees.len() - 1, way);
-                for (at, subtree) in (first..).zip(&subtrees[first..=last]) {
+                for at in order.arrange(first..last + 1) {
+                    let subtree = &subtrees[at];
                     let edges = (from.filter(|_| at == first), to.filter(|_| at == last));
                     let then = match edges {
                         (None, None) => visit(WalkItem::Group(subtree.summary)),
                         _ => WalkAction::Enter,
                     };
                     match then {
-                        WalkAction::Enter => subtree.node.walk(edges, visit)?,
+                        WalkAction::Enter => subtree.node.walk(edges, order, visit)?,
                         WalkAction::Skip => {}
                         WalkAction::Stop => return None,
                     }
@@ -341,17 +360,22 @@ impl Tree {
         self.root.node.entries()
     }
 
-    /// Traverses a key range in key order.
+    /// Traverses a key range.
     pub fn walk<'a>(
         &'a self,
         keys: KeyRange<'_>,
+        order: KeyOrder,
         mut visit: impl FnMut(WalkItem<'a>) -> WalkAction,
     ) {
-        match keys.end_bound() {
-            Bound::Included(key) => _ = self.get(key).map(|entry| visit(WalkItem::Key(entry))),
-            Bound::Excluded(end) => _ = self.root.node.walk((Some(keys.0), Some(end)), &mut visit),
-            Bound::Unbounded => _ = self.root.node.walk((Some(keys.0), None), &mut visit),
-        }
+        let end = match keys.end_bound() {
+            Bound::Included(key) => {
+                self.get(key).map(|entry| visit(WalkItem::Key(entry)));
+                return;
+            }
+            Bound::Excluded(end) => Some(end),
+            Bound::Unbounded => None,
+        };
+        self.root.node.walk((Some(keys.0), end), order, &mut visit);
     }
 
     /// Inserts or replaces the entry for `key`. `make` builds the new entry from the existing one,

@@ -72,6 +72,20 @@ fn paginated_list_cost_is_linear_in_its_keys() {
 }
 
 #[test]
+fn last_keys_of_a_range_cost_a_few_steps() {
+    let mut keys = filled_keys(30_000);
+    let revision = keys.revision;
+    keys.delete(b"k029999", revision + 1);
+    for (revision, last) in [(0, "k029998"), (revision, "k029999")] {
+        let mut range: RangeRequest = message("{key: k, end: l, limit: 2}");
+        (range.revision, range.sort_order) = (revision, order::DESCEND);
+        let (found, steps) = find_counting_steps(&keys, &range);
+        assert_eq!(found.entries[0].key(), last.as_bytes());
+        assert!(found.more && steps < 300, "{steps} steps");
+    }
+}
+
+#[test]
 fn historical_read_cost_is_logarithmic_in_the_number_of_versions() {
     let mut keys = MvccStore::default();
     let mut range = message::<RangeRequest>("{key: a}");
