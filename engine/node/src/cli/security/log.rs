@@ -52,7 +52,7 @@ fn fetch_access_status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> 
 }
 
 /// Runs `call` against the leader.
-pub(super) fn with_leader(
+fn with_leader(
     bootstrap: &Bootstrap,
     call: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {

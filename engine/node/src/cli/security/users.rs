@@ -81,12 +81,9 @@ fn add_user(args: &AddUserArgs) -> Result<(), CliError> {
 
 /// Adds the user or changes its password, and reviews the ACLs that it then has.
 fn set_password(user: &UserArgs, password: &str, rules: &[Rule]) -> Result<(), CliError> {
-    let before = user_rules::stored_rules(user);
     change_user(user, set_password_request(&user.name, password), rules)?;
-    if !rules.is_empty() {
-        user_rules::warn_of_other_rights(user, &before, rules);
-    }
-    user_rules::deny_groups_of_others(user, &before)
+    user_rules::warn_of_other_rights(user, rules);
+    Ok(())
 }
 
 /// Fails if a generated password would lock out running clients, or overwrite saved files.

@@ -4,6 +4,7 @@ use super::editor::AccessTablesEditor;
 use super::tables::{GROUP_RESTRICTED_USERS_ROW, WILDCARD_PRINCIPAL};
 use super::view::AccessSnapshot;
 use crate::SecurityError;
+use crate::node::change::{PATTERN_TYPE_LITERAL, RESOURCE_TYPE_GROUP};
 use crate::node::guard::Guard;
 use crate::node::principal::Principal;
 use crate::node::rule_ref::AclRuleRef;
@@ -27,6 +28,7 @@ fn own_groups_rule(user: &str, prefix: &str, is_deny: bool) -> Rule {
 ///
 /// The user `bill` must not get the groups of the user `billing`. So where one user's name begins
 /// with another's, the groups with the longer name are denied to the user with the shorter one.
+/// The new user is also denied the groups that an ACL gives to somebody else.
 pub(super) fn grant_own_groups(
     editor: &mut AccessTablesEditor,
     name: &str,
@@ -45,7 +47,23 @@ pub(super) fn grant_own_groups(
             rules.push(own_groups_rule(other, name, true));
         }
     }
-    rules.push(own_groups_rule(name, name, false));
+    let own_groups = own_groups_rule(name, name, false);
+    let belongs_to_another = |rule: &AclRuleRef<'_>| {
+        rule.resource_type == RESOURCE_TYPE_GROUP
+            && !rule.is_deny
+            && rule.resource_name.starts_with(name)
+            && ![&*own_groups.principal, WILDCARD_PRINCIPAL].contains(&rule.principal)
+    };
+    if !has_own_groups(name) {
+        for rule in tables.all_rules().filter(belongs_to_another) {
+            let mut denial = own_groups_rule(name, rule.resource_name, true);
+            if rule.pattern_type == PATTERN_TYPE_LITERAL {
+                denial.pattern = Pattern::Group(rule.resource_name.to_owned());
+            }
+            rules.push(denial);
+        }
+    }
+    rules.push(own_groups);
     (rules.iter()).try_for_each(|rule| editor.add_rule(&AclRuleRef::from(rule)))
 }
 
@@ -126,21 +144,23 @@ impl Guard {
     ) -> bool {
         let view = self.log_access_view.load();
         // A backup would otherwise lack the offsets of the groups that its user cannot see.
-        let is_backup = operation == Operation::Describe
-            && (self.principal_permissions(&view, user.0, user.1))
-                .has(Resource::Cluster, Operation::Alter);
+        let is_backup = || {
+            operation == Operation::Describe
+                && (self.principal_permissions(&view, user.0, user.1))
+                    .has(Resource::Cluster, Operation::Alter)
+        };
         let allows =
             |version: &AccessSnapshot| version.tables_view().allows_group(user, group, operation);
         // No group has the empty name. The commands ask for it to detect a follower.
         self.settings.rules_file.is_none()
             || group.is_empty() && operation == Operation::Describe
-            || is_backup
             || self.is_super_user(user.0)
             || view
                 .latest_snapshot
                 .iter()
                 .chain(&view.committed_snapshot)
                 .all(allows)
+            || is_backup()
     }
 }
 
