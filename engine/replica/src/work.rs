@@ -5,6 +5,7 @@ pub(crate) mod batch_check;
 pub(crate) mod confined;
 pub(crate) mod forward;
 pub(crate) mod key_index_file;
+pub(crate) mod page_keys;
 pub(crate) mod prefix_filter;
 pub(crate) mod read_id;
 pub(crate) mod response;

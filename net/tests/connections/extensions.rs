@@ -97,6 +97,7 @@ fn fetch_options_keep_their_bytes() {
         wanted_end: Offset(0x11),
         skips_replaced: true,
         omits_values: true,
+        key_limit: None,
     };
     let read = ReadOptions {
         age_of: Some(Offset(0x12)),

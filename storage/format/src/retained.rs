@@ -149,7 +149,7 @@ impl BatchRecordFilter {
 }
 
 /// Appends a copy of `batch` with only the `wanted` records to `out`. Appends nothing if no record
-/// is wanted. `plain` holds the batch's decompressed records.
+/// is wanted. `plain` holds the batch's decompressed records, and none before `from` is wanted.
 ///
 /// The copy is uncompressed. The original batch is appended instead if the copy would not be
 /// smaller, or if a record is malformed.
@@ -157,12 +157,23 @@ pub fn copy_matching_records(
     header: &BatchHeader,
     batch: &[u8],
     mut plain: &[u8],
+    from: Offset,
     wanted: impl Fn(KeyedRecord<'_>) -> bool,
     out: &mut Vec<u8>,
 ) {
     let start = out.len();
-    let mut count = 0;
-    for index in 0..header.count {
+    let (mut count, mut first) = (0, 0);
+    // Without gaps, a record's position gives its offset, so it need not be parsed.
+    while header.count - 1 == header.last_offset_delta
+        && header.base_offset + i64::from(first) < from.min(header.end_offset())
+    {
+        let mut rest = plain;
+        if read_record_body(&mut rest).is_none() {
+            break;
+        }
+        (plain, first) = (rest, first + 1);
+    }
+    for index in first..header.count {
         let found = match parse_next_record(header, &mut plain, index) {
             Ok(found) if !wanted(found.record) => continue,
             found => found.ok(),
@@ -397,7 +408,7 @@ mod tests {
                 .uncompressed_record_bytes(&header, batch, u64::MAX)
                 .unwrap();
             let is_wanted = |record: KeyedRecord<'_>| wanted.contains(&record.offset.0);
-            copy_matching_records(&header, batch, plain, is_wanted, &mut out);
+            copy_matching_records(&header, batch, plain, Offset(0), is_wanted, &mut out);
             out.split_off(1)
         };
         let plain = batch();

@@ -3,7 +3,9 @@
 use super::broker::Broker;
 use super::context::Requester;
 use super::replica_reads::{FetchSource, ReplicaLimit};
+use crate::key_index::wanted_keys::WantedKeys;
 use crate::replica::{Replica, batches_end_offset};
+use crate::work::page_keys::PageKeys;
 use crate::work::response::Lane;
 use bytes::Bytes;
 use quorate_format::BatchHeader;
@@ -35,6 +37,8 @@ pub(super) struct ConsumerFetch {
     pub tombstones_needed_from: Offset,
     /// The request's key filter. If present, it always has a prefix.
     pub key_filter: Option<Box<KeyFilter>>,
+    /// The lowest keys so far of a paged list, except while a filter job has them.
+    pub page_keys: Option<Box<PageKeys>>,
     pub hides_control_records: bool,
     /// Whether the reader also wants the overwritten records that the leader still has.
     pub prefers_uncompacted: bool,
@@ -85,6 +89,21 @@ impl ConsumerFetch {
         let filter = self.key_filter.as_ref()?;
         let awaits_offset = filter.wanted_end < Offset(i64::MAX) || self.unverified_end.is_some();
         filter.prefix.as_ref().filter(|_| !awaits_offset)
+    }
+
+    /// Returns the keys that a list still needs.
+    pub(super) fn wanted_keys(&self) -> Option<WantedKeys<'_>> {
+        let filter = self.key_filter.as_ref()?;
+        let page = self.page_keys.as_deref();
+        Some(WantedKeys {
+            prefix: filter.prefix.as_deref()?,
+            after_key: filter.after_key.as_deref(),
+            end_key: (page.and_then(PageKeys::last_key)).or(filter.end_key.as_deref()),
+            // With an end from the reader, the index leaves out the higher keys by itself.
+            count_max: page
+                .filter(|_| filter.end_key.is_none())
+                .and_then(PageKeys::next_slice_value_count),
+        })
     }
 
     /// Returns the size limit of the next read.

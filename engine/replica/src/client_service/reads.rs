@@ -13,6 +13,7 @@
 
 mod continuity;
 mod filters;
+mod page_batch;
 mod parked;
 mod ready;
 mod responses;
@@ -29,6 +30,7 @@ use crate::replica::{CommittedRead, ReadId, Replica};
 use crate::work::response::{Answer, Lane};
 use bytes::Bytes;
 use filters::KeyFilterJobs;
+use page_batch::PageBatch;
 use parked::ParkedFetches;
 use quorate_net::connection_set::{AnswerRoom, SHARE_BYTES};
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
@@ -63,6 +65,7 @@ pub(super) struct ConsumerFetches {
     disk_read_queue: VecDeque<ConsumerFetch>,
     disk_retry_at: Instant,
     read_ahead: ReadAhead,
+    page_batch: Option<PageBatch>,
     filter_jobs: KeyFilterJobs,
     /// Allocations from sent single-partition responses, kept for reuse.
     recycled_responses: Vec<Vec<FetchTopicResponse>>,
@@ -80,6 +83,7 @@ impl Default for ConsumerFetches {
             disk_read_queue: VecDeque::new(),
             disk_retry_at: Instant(0),
             read_ahead: ReadAhead::default(),
+            page_batch: None,
             filter_jobs: KeyFilterJobs::default(),
             recycled_responses: Vec::new(),
             stats: ReaderStats::default(),
@@ -113,6 +117,7 @@ impl PendingRequests for ConsumerFetches {
         Instant::earliest([
             self.parked_fetches.deadline(),
             self.read_ahead.deadline(),
+            self.page_batch.as_ref().map(|batch| batch.expires_at),
             busy,
             filters,
         ])
@@ -238,6 +243,7 @@ impl ConsumerFetches {
             key_scan_range_bytes: usize::MAX,
             tombstones_needed_from: asked.tombstones_from,
             key_filter: None,
+            page_keys: None,
             hides_control_records: client_exposes_control_records(requester, request),
             prefers_uncompacted: read.prefers_uncompacted && !key_filter.skips_replaced,
             is_log_repair: asked.is_repair && requester.connection_set == Lane::Controllers,
@@ -293,7 +299,7 @@ impl ConsumerFetches {
     fn serve_ready_fetches(&mut self, cx: &mut Context) {
         // The read that the last response came from.
         let mut last = None;
-        while let Some(mut reader) = self.ready_fetches.next_turn(cx.replica) {
+        while let Some(mut reader) = self.ready_fetches.next_turn(cx.now.instant, cx.replica) {
             let read = reader.shareable_read_params();
             let responses = cx.responses.len();
             if read.is_some()
@@ -486,6 +492,9 @@ impl ConsumerFetches {
                 self.parked_fetches.park(cx.replica, reader);
             }
             Ok(records) if is_served => {
+                if reader.page_keys.is_some() {
+                    self.page_batch = PageBatch::last_of(cx.now.instant, &records);
+                }
                 self.read_ahead
                     .maybe_prefetch(cx.now.instant, &reader, &records);
                 match reader.process_batches(cx.replica, vec![records]) {
@@ -597,6 +606,7 @@ impl ConsumerFetches {
         }
         self.assign_filter_slots(cx);
         self.read_ahead.on_tick(cx.now.instant, cx.replica);
+        self.page_batch.take_if(|batch| batch.expires_at <= now);
     }
 }
 

@@ -171,27 +171,45 @@ impl KeyPrefixSummary {
         ranks
     }
 
-    /// Calls `on_rank` for each stem whose keys may be `wanted`. If keys are written in order, the
-    /// common prefix alone rules out nearly all summaries.
-    pub(super) fn for_each_wanted_rank(
+    /// Returns the ranks of the stems whose keys may lie between the bounds of `wanted`.
+    pub(super) fn ranks_within_bounds(
         &self,
         wanted: WantedKeys<'_>,
         steps: &mut usize,
-        mut on_rank: impl FnMut(usize),
-    ) {
-        let common = (self.entries(0).next()).map(|(_, first)| &first[..self.common_prefix_length]);
-        if !common.is_some_and(|common| wanted.may_begin_with(common)) {
-            return;
-        }
-        let mut stem = Vec::new();
+    ) -> Range<usize> {
+        let start = (wanted.after_key).map_or(0, |after| self.find_rank(after, steps).0);
+        let end_key = wanted.end_key.filter(|_| start < usize::MAX);
+        let end = end_key.map_or(usize::MAX, |end| {
+            let (rank, is_start_of_key) = self.find_rank(end, steps);
+            rank + usize::from(is_start_of_key)
+        });
+        start..end
+    }
+
+    /// Returns the rank of the first stem whose keys are not all below `key`, or `usize::MAX`, and
+    /// whether `key` begins with that stem. If keys are written in order, the common prefix alone
+    /// decides this for nearly all summaries.
+    fn find_rank(&self, key: &[u8], steps: &mut usize) -> (usize, bool) {
+        // The previous stem sorts before the key, and shares this many bytes with it.
+        let mut matched = 0;
         for (rank, (shared, suffix)) in self.entries(0).enumerate() {
             *steps += 1;
-            stem.truncate(shared);
-            stem.extend_from_slice(suffix);
-            if wanted.may_begin_with(&stem) {
-                on_rank(rank);
+            if shared > matched {
+                continue;
+            }
+            if shared < matched {
+                return (rank, false);
+            }
+            let more = common_prefix_length(suffix, &key[matched..]);
+            matched += more;
+            if more == suffix.len() || key.get(matched) < Some(&suffix[more]) {
+                return (rank, more == suffix.len());
+            }
+            if matched < self.common_prefix_length {
+                break;
             }
         }
+        (usize::MAX, false)
     }
 
     /// Returns whether one of `entries` matches `prefix`, and adds the consumed ones to `steps`.

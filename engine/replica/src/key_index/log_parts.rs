@@ -96,22 +96,20 @@ impl LogPart {
 
     /// Returns the ranks of the stems that may be wanted, or `None` if no stem is.
     fn matching_ranks(&self, wanted: WantedKeys<'_>, steps: &mut usize) -> Option<RankSet> {
-        if wanted.has_bounds() {
-            let mut ranks = None;
-            self.key_summary
-                .for_each_wanted_rank(wanted, steps, |rank| {
-                    // A merged part can have more stems, but has no ranks.
-                    ranks.get_or_insert([false; PART_KEYS_MAX])[rank.min(PART_KEYS_MAX - 1)] = true;
-                });
-            return ranks;
-        }
-        let prefix = wanted.prefix;
-        if !self.key_summary.may_contain_prefix(prefix, steps) {
+        let (summary, prefix) = (&self.key_summary, wanted.prefix);
+        let bounded = summary.ranks_within_bounds(wanted, steps);
+        if bounded.is_empty() || !summary.may_contain_prefix(prefix, steps) {
             return None;
         }
         let mut ranks = [false; PART_KEYS_MAX];
-        if !self.stem_ranks.is_empty() {
-            ranks[self.key_summary.matching_ranks(prefix, steps)].fill(true);
+        if wanted.has_bounds() || !self.stem_ranks.is_empty() {
+            let matching = summary.matching_ranks(prefix, steps);
+            let both = matching.start.max(bounded.start)..matching.end.min(bounded.end);
+            if both.is_empty() {
+                return None;
+            }
+            // A merged part can have more stems, but has no ranks.
+            ranks.get_mut(both).unwrap_or_default().fill(true);
         }
         Some(ranks)
     }
@@ -141,6 +139,7 @@ struct GrowingSlice {
     start_offset: Offset,
     end_offset: Offset,
     bytes: u64,
+    value_count: usize,
 }
 
 impl GrowingSlice {
@@ -149,6 +148,7 @@ impl GrowingSlice {
             start_offset: offset,
             end_offset: offset,
             bytes: 0,
+            value_count: 0,
         }
     }
 
@@ -160,6 +160,7 @@ impl GrowingSlice {
         if fits {
             self.bytes += gap_bytes + record_bytes;
             self.end_offset = offset + 1;
+            self.value_count += 1;
         }
         fits
     }
@@ -319,7 +320,7 @@ impl LogPartIndex {
     pub(super) fn next_ranges_to_scan(
         &self,
         mut offsets: Range<Offset>,
-        wanted: WantedKeys<'_>,
+        mut wanted: WantedKeys<'_>,
         mut bytes_max: usize,
     ) -> Vec<Range<Offset>> {
         let mut ranges = Vec::new();
@@ -331,12 +332,13 @@ impl LogPartIndex {
             ranges.push(slice.start_offset..slice.end_offset.min(offsets.end));
             offsets.start = slice.end_offset;
             bytes_max = bytes_max.saturating_sub(slice.bytes as usize);
+            wanted.count_max = wanted.count_max.map(|count| count - slice.value_count);
         }
         ranges
     }
 
     /// Searches like [`Self::next_slice_to_scan`], and adds its work to `steps`. The slice is empty
-    /// if the search has run out of steps before it found a match, or if `bytes_max` is 0.
+    /// if the search has run out of steps before it found a match, or if a limit is 0.
     fn find_slice(
         &self,
         from: Offset,
@@ -347,7 +349,12 @@ impl LogPartIndex {
         let active = (self.active_part_start_offset, &self.active_part);
         let mut found: Option<GrowingSlice> = None;
         'search: for (start, part) in self.sealed_parts_from(from).chain([active]) {
-            let Some(&first) = part.live_offsets_from(from).first() else {
+            // Most parts are only passed, and their offsets are not in the processor's cache.
+            let first = if start >= from && !part.live_offsets.is_empty() {
+                start
+            } else if let Some(first) = part.live_offsets_from(from).first() {
+                *first
+            } else {
                 continue;
             };
             *steps += SEARCH_STEPS_PER_PART;
@@ -367,7 +374,9 @@ impl LogPartIndex {
             if let Some(ranks) = ranks {
                 for offset in part.offsets_with_ranks(from, ranks) {
                     let slice = found.get_or_insert(GrowingSlice::empty_at(offset));
-                    if !slice.extend_to(offset, record_bytes, bytes_max) {
+                    if Some(slice.value_count) == wanted.count_max
+                        || !slice.extend_to(offset, record_bytes, bytes_max)
+                    {
                         break 'search;
                     }
                 }

@@ -255,6 +255,7 @@ fn page_of_keys_that_were_written_in_order_reads_only_that_page() {
         prefix: b"key/",
         after_key: Some(b"key/09999"),
         end_key: Some(b"key/10100"),
+        count_max: None,
     };
     // The stem of the lower bound also stands for longer keys.
     assert_eq!(
@@ -277,6 +278,7 @@ fn page_misses_no_live_key_even_if_the_summaries_are_coarse() {
                 prefix: &after[..after.len().min(random.usize(..2))],
                 after_key: random.bool().then_some(&after[..]),
                 end_key: random.bool().then_some(&end[..]),
+                count_max: None,
             };
             let read = log.offsets_of_page(page, 64);
             for (key, offset) in log.replay(page.prefix, 0..log.records.len()) {

@@ -1,25 +1,16 @@
 //! The keys that a list still needs, and the stems that may stand for one of them.
 
-use quorate_wire::fetch::KeyFilter;
-
 /// The keys with a prefix, between two optional bounds that are both exclusive.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct WantedKeys<'a> {
     pub prefix: &'a [u8],
     pub after_key: Option<&'a [u8]>,
     pub end_key: Option<&'a [u8]>,
+    /// The number of values after which a search stops, because they may fill the list's page.
+    pub count_max: Option<usize>,
 }
 
-impl<'a> WantedKeys<'a> {
-    /// Returns the keys that pass `filter`, or `None` if it lets all records pass.
-    pub(crate) fn from_filter(filter: &'a KeyFilter) -> Option<Self> {
-        Some(Self {
-            prefix: filter.prefix.as_deref()?,
-            after_key: filter.after_key.as_deref(),
-            end_key: filter.end_key.as_deref(),
-        })
-    }
-
+impl WantedKeys<'_> {
     pub(super) fn has_bounds(&self) -> bool {
         self.after_key.is_some() || self.end_key.is_some()
     }

@@ -100,7 +100,7 @@ impl BatchCheck {
                 BatchJobResult::Keys(header, read.map(|()| keys))
             }
             BatchJobKind::Filter { slice, selection } => {
-                BatchJobResult::Filter(filter_by_key_prefix(&slice, &selection, decompressor))
+                BatchJobResult::Filter(filter_by_key_prefix(&slice, selection, decompressor))
             }
             BatchJobKind::Value(batch, offset) => {
                 BatchJobResult::Value(value_at_offset(&batch, offset, decompressor))

@@ -1,5 +1,6 @@
 //! Filters a slice of the log by key prefix, and leaves out the records that a list does not need.
 
+use super::page_keys::PageKeys;
 use crate::key_index::KeyIndex;
 use bytes::Bytes;
 use quorate_format::{
@@ -8,6 +9,7 @@ use quorate_format::{
 };
 use quorate_raft::Offset;
 use quorate_wire::fetch::KeyFilter;
+use std::cell::RefCell;
 
 /// Maximum bytes filtered inline on the raft loop, where using a worker thread would cost more.
 pub(crate) const INLINE_FILTER_BYTES_MAX: usize = 8 << 10;
@@ -26,14 +28,18 @@ pub(crate) struct RecordSelection {
     pub live_values: Option<LiveValues>,
     /// Whether the reader has no right to the other records, so that none may come along.
     pub is_confined: bool,
+    /// The lowest keys of the Fetch so far, if the reader keeps only some.
+    pub page_keys: Option<Box<PageKeys>>,
+    /// The matches of the Fetch's earlier slices, if lower keys can displace them.
+    pub collected: Vec<Bytes>,
 }
 
 impl RecordSelection {
     fn includes_key(&self, key: &[u8]) -> bool {
         let filter = &self.filter;
-        key.starts_with(filter.prefix.as_deref().unwrap_or_default())
-            && filter.after_key.as_deref().is_none_or(|after| key > after)
+        filter.after_key.as_deref().is_none_or(|after| key > after)
             && filter.end_key.as_deref().is_none_or(|end| key < end)
+            && key.starts_with(filter.prefix.as_deref().unwrap_or_default())
     }
 }
 
@@ -90,10 +96,6 @@ impl LiveValues {
         let has_value = (self.offsets.get(first)).is_some_and(|at| *at < batch.end_offset());
         has_value || batch.end_offset() > self.list_start
     }
-
-    fn needs_record(&self, offset: Offset) -> bool {
-        offset >= self.list_start || self.offsets.binary_search(&offset).is_ok()
-    }
 }
 
 /// The result of [`filter_by_key_prefix`].
@@ -105,6 +107,9 @@ pub(crate) struct FilterResult {
     pub scanned_end_offset: Offset,
     /// Whether the scan has stopped at a batch whose unwanted records cannot be taken out.
     pub has_failed: bool,
+    pub page_keys: Option<Box<PageKeys>>,
+    /// Whether `records` begins with what remains of [`RecordSelection::collected`].
+    pub includes_collected: bool,
 }
 
 /// Returns the header and the bytes of each batch in `slice`.
@@ -134,14 +139,54 @@ pub(crate) fn can_run_inline(slice: &[Bytes], end: Offset) -> bool {
 /// Keeps the data records that `selection` describes.
 pub(crate) fn filter_by_key_prefix(
     slice: &[Bytes],
+    mut selection: RecordSelection,
+    decompressor: &mut Decompressor,
+) -> FilterResult {
+    let page_keys = selection.page_keys.take();
+    let mut result = copy_selected_records(slice, &selection, page_keys, decompressor);
+    let end_key = (result.page_keys.as_mut()).and_then(|page| page.finish_slice());
+    if end_key.is_none() || result.has_failed {
+        return result;
+    }
+    let mut matches = std::mem::take(&mut selection.collected);
+    matches.push(result.records.clone());
+    selection.filter.end_key = end_key;
+    (selection.from, selection.live_values) = (Offset(0), None);
+    let page = copy_selected_records(&matches, &selection, None, decompressor);
+    let matches_end = iter_batches(&matches).map(|(header, _)| header.end_offset());
+    if Some(page.scanned_end_offset) == matches_end.last() {
+        (result.records, result.includes_collected) = (page.records, true);
+    }
+    result
+}
+
+fn copy_selected_records(
+    slice: &[Bytes],
     selection: &RecordSelection,
+    page_keys: Option<Box<PageKeys>>,
     decompressor: &mut Decompressor,
 ) -> FilterResult {
     let live_values = selection.live_values.as_ref();
-    let wanted = |record: KeyedRecord<'_>| {
-        record.offset >= selection.from
-            && (record.key).is_some_and(|key| selection.includes_key(key))
-            && live_values.is_none_or(|live| live.needs_record(record.offset))
+    let page_keys = RefCell::new(page_keys);
+    let wanted = |KeyedRecord { offset, key, .. }: KeyedRecord<'_>| {
+        let mut page = page_keys.borrow_mut();
+        let last_key = page.as_ref().and_then(|page| page.last_key());
+        let is_wanted = |key: &&[u8]| {
+            offset >= selection.from
+                && last_key.is_none_or(|last| *key <= last)
+                && selection.includes_key(key)
+        };
+        let Some(key) = key.filter(is_wanted) else {
+            return false;
+        };
+        let Some(live) = live_values.filter(|live| offset < live.list_start) else {
+            return true;
+        };
+        let is_live = live.offsets.binary_search(&offset).is_ok();
+        if let Some(page) = page.as_mut().filter(|_| is_live) {
+            page.admit(key);
+        }
+        is_live
     };
     let mut records = Vec::new();
     let mut scanned_end_offset = selection.from;
@@ -157,7 +202,7 @@ pub(crate) fn filter_by_key_prefix(
         if header.is_control() || live_values.is_some_and(|live| !live.needs_batch(&header)) {
             // The reader needs nothing of this batch.
         } else if let Ok(plain) = decompressor.uncompressed_record_bytes(&header, batch, u64::MAX) {
-            copy_matching_records(&header, batch, plain, wanted, &mut records);
+            copy_matching_records(&header, batch, plain, selection.from, wanted, &mut records);
             plain_bytes += plain.len();
             // The whole batch stands in for a copy that would be larger, but it has other records.
             let has_dead_values = live_values.is_some() && header.codec() != Codec::None;
@@ -191,5 +236,7 @@ pub(crate) fn filter_by_key_prefix(
         records: records.into(),
         scanned_end_offset,
         has_failed,
+        page_keys: page_keys.into_inner(),
+        includes_collected: false,
     }
 }

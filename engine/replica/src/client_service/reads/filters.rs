@@ -19,9 +19,9 @@
 use super::{
     ConsumerFetch, ConsumerFetches, Context, Requester, empty_response, fetch_error_response,
 };
-use crate::key_index::wanted_keys::WantedKeys;
 use crate::replica::CommittedRead;
 use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
+use crate::work::page_keys::PageKeys;
 use crate::work::prefix_filter::{
     FilterResult, INLINE_FILTER_BYTES_MAX, LiveValues, RecordSelection, can_run_inline,
     filter_by_key_prefix,
@@ -100,6 +100,7 @@ pub(super) fn attach_key_filter(reader: &mut ConsumerFetch, asked: &KeyFilter) {
         end_key: asked.end_key.as_deref().map(Bytes::copy_from_slice),
         ..*asked
     }));
+    reader.page_keys = asked.key_limit.map(PageKeys::new).map(Box::new);
     reader.partition_mut().report_compacted_read(None);
     reader.bytes_max = reader.bytes_max.min(SCAN_SLICE_BYTES_MAX);
     // Respond as soon as one record matches.
@@ -117,7 +118,7 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
     reader.key_scan_range_bytes = usize::MAX;
     if let Some(list_start) = reader.list_start_offset()
         && let Some(index) = cx.replica.key_index_for_list(list_start)
-        && let Some(wanted) = WantedKeys::from_filter(filter)
+        && let Some(wanted) = reader.wanted_keys()
         && let Some(end) = reader.readable_end_offset(cx.replica)
         && reader.next_read_offset >= cx.replica.earliest_offset()
     {
@@ -140,7 +141,7 @@ fn read_scattered_values(cx: &mut Context, reader: &ConsumerFetch) -> Option<Com
         return None;
     }
     let list_start = reader.list_start_offset()?;
-    let wanted = WantedKeys::from_filter(reader.key_filter.as_ref()?)?;
+    let wanted = reader.wanted_keys()?;
     let end = reader.readable_end_offset(cx.replica)?.min(list_start);
     let index = cx.replica.key_index_for_list(list_start)?;
     let ranges = index.next_ranges_to_scan(reader.next_read_offset..end, wanted, reader.bytes_max);
@@ -169,18 +170,25 @@ fn awaits_key_index(cx: &Context, reader: &ConsumerFetch) -> bool {
 }
 
 /// Describes the records of `slice` that the reader wants. The reader must not await the index.
-fn select_records(cx: &Context, reader: &ConsumerFetch, slice: &[Bytes]) -> RecordSelection {
+fn select_records(cx: &Context, reader: &mut ConsumerFetch, slice: &[Bytes]) -> RecordSelection {
     let filter = reader.key_filter.as_deref();
+    let filter = filter.expect("the reader has a filter").clone();
     let from = reader.next_read_offset;
     let live_values = reader.list_start_offset().map(|list_start| {
         let index = cx.replica.key_index_for_list(list_start);
         LiveValues::find(index.expect("the index is ready"), slice, from, list_start)
     });
+    let collected = match reader.page_keys {
+        Some(_) => reader.partition_mut().records.clone(),
+        None => Vec::new(),
+    };
     RecordSelection {
         from,
-        filter: filter.expect("the reader has a filter").clone(),
+        filter,
         live_values,
         is_confined: reader.requester.origin.slot.access().is_confined_reader,
+        page_keys: reader.page_keys.take(),
+        collected,
     }
 }
 
@@ -210,8 +218,9 @@ impl ConsumerFetches {
         }
         super::continuity::report_if_reading_snapshot(cx.replica, reader);
         if self.has_free_filter_slot() {
-            let scattered = read_scattered_values(cx, reader);
-            return Some(scattered.unwrap_or_else(|| self.read_next_batches(cx, reader)));
+            let known = self.reuse_page_batch(cx, reader);
+            let read = known.or_else(|| read_scattered_values(cx, reader));
+            return Some(read.unwrap_or_else(|| self.read_next_batches(cx, reader)));
         }
         let end = reader.readable_end_offset(cx.replica);
         let bytes_max = reader.bytes_max.min(INLINE_FILTER_BYTES_MAX);
@@ -221,6 +230,18 @@ impl ConsumerFetches {
             cx.replica
                 .read_below(reader.next_read_offset, bytes_max, end)
         })
+    }
+
+    /// Returns the batch of the previous page, if a page continues in it. Only a first round may
+    /// use it, because there the index says which of its records still count.
+    fn reuse_page_batch(&self, cx: &Context, reader: &ConsumerFetch) -> Option<CommittedRead> {
+        let from = reader.next_read_offset;
+        let may_reuse = reader.page_keys.is_some()
+            && reader.list_start_offset().is_some()
+            && from >= cx.replica.earliest_offset()
+            && Some(from) < reader.readable_end_offset(cx.replica);
+        let batch = self.page_batch.as_ref().filter(|_| may_reuse)?.at(from)?;
+        Some(CommittedRead::Records(vec![batch]))
     }
 
     /// Filters a slice inline if that is cheap, and otherwise passes it to the worker thread.
@@ -239,15 +260,15 @@ impl ConsumerFetches {
             .readable_end_offset(cx.replica)
             .is_some_and(|end| can_run_inline(&slice, end))
         {
-            let selection = select_records(cx, &reader, &slice);
-            let filtered = filter_by_key_prefix(&slice, &selection, &mut Decompressor::new());
+            let selection = select_records(cx, &mut reader, &slice);
+            let filtered = filter_by_key_prefix(&slice, selection, &mut Decompressor::new());
             cx.replica.recycle_record_buffer(slice);
             if let Some(reader) = self.respond_if_records_match(cx, reader, filtered) {
                 self.serve_or_queue_fetch(cx, reader);
             }
         } else if self.has_free_filter_slot() {
             let id = BatchJobId(self.filter_jobs.next_job_id);
-            let selection = select_records(cx, &reader, &slice);
+            let selection = select_records(cx, &mut reader, &slice);
             self.filter_jobs.next_job_id += 1;
             let kind = BatchJobKind::Filter { slice, selection };
             self.filter_jobs
@@ -298,6 +319,8 @@ impl ConsumerFetches {
             records,
             scanned_end_offset,
             has_failed,
+            page_keys,
+            includes_collected,
         }: FilterResult,
     ) -> Option<ConsumerFetch> {
         // A slice without progress must not be read again and again.
@@ -309,14 +332,29 @@ impl ConsumerFetches {
             return None;
         }
         reader.skip_to_offset(scanned_end_offset);
-        if has_progress && records.is_empty() {
+        reader.page_keys = page_keys;
+        let collected = &mut reader.partition_mut().records;
+        let collected_bytes: usize = collected.iter().map(Bytes::len).sum();
+        if includes_collected {
+            collected.clear();
+        }
+        // The page has counted keys of the batch that failed, so it must not bound another slice.
+        let may_continue = has_progress && !has_failed;
+        if may_continue && records.is_empty() {
             return Some(reader);
         }
-        if has_progress && reader.list_start_offset().is_some() {
-            let room = COLLECTED_BYTES_MAX.min(reader.bytes_max);
+        if may_continue && reader.list_start_offset().is_some() {
+            // A page that keeps its slot collects more, because later keys may displace these.
+            let room = if reader.page_keys.is_some() && self.filter_jobs.queued_fetches.is_empty() {
+                reader.bytes_max
+            } else {
+                COLLECTED_BYTES_MAX.min(reader.bytes_max)
+            };
             let collected = &mut reader.partition_mut().records;
-            if collected.iter().map(Bytes::len).sum::<usize>() + records.len() < room {
-                self.stats.count_sent_bytes(records.len());
+            let bytes = collected.iter().map(Bytes::len).sum::<usize>() + records.len();
+            if bytes < room {
+                self.stats
+                    .count_sent_bytes(bytes.saturating_sub(collected_bytes));
                 collected.push(records);
                 return Some(reader);
             }

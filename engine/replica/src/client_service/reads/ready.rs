@@ -9,8 +9,9 @@
 //! The share does not grow with the time between commits, because a slow commit would then make the
 //! next one slower. A few readers are served with the commit.
 //!
-//! Every iteration serves at least one reader, and the loop does not sleep for long while any is
-//! ready, so none starves.
+//! While commits are frequent, a pause follows each share, and no iteration serves readers during
+//! it. Otherwise the next Fetches of fast readers would keep the loop busy. Every share serves at
+//! least one reader, so none starves.
 
 use crate::client_service::context::Requester;
 use crate::client_service::reader::ConsumerFetch;
@@ -24,13 +25,13 @@ const FEW_READERS: usize = 16;
 /// The readers of an iteration while a commit is under way, which needs several iterations.
 const COMMITTING_SHARE: usize = 4;
 
-/// The time between commits below which the loop pauses between shares unless other work arrives.
-/// A loop that never sleeps keeps its CPU from the threads that the commit needs.
+/// The time between commits below which a pause follows each share. A loop that never sleeps keeps
+/// its CPU from the threads that the commit needs.
 const FREQUENT_COMMITS_NS: u64 = 1_000_000;
-const PAUSE_NS: u64 = 200_000;
 
-/// The wait of a reader from which the loop no longer pauses.
-const PAUSED_WAIT_MAX_MS: u64 = 25;
+/// The length of that pause for each reader of the share. It does not grow with the responses,
+/// because a longer pause makes the next ones larger.
+const PAUSE_NS_PER_READER: u64 = 25_000;
 
 /// The bytes of a response that take about as long to send as another small response.
 const BYTES_PER_TURN: usize = 32 << 10;
@@ -41,6 +42,7 @@ pub(super) struct ReadyFetches {
     queue: VecDeque<ConsumerFetch>,
     /// The turns that the current iteration has used.
     used_turns: usize,
+    served_readers: u64,
     /// Whether the current share follows a commit. Its responses are submitted together with the
     /// acknowledgements or with a follower's next Fetch, so it is the smallest.
     is_share_of_commit: bool,
@@ -76,11 +78,15 @@ impl ReadyFetches {
     }
 
     /// Returns the reader whose turn it is, unless the iteration has used its share.
-    pub(super) fn next_turn(&mut self, replica: &Replica) -> Option<ConsumerFetch> {
-        if self.queue.is_empty() || self.used_turns >= self.share(replica) {
+    pub(super) fn next_turn(&mut self, now: Instant, replica: &Replica) -> Option<ConsumerFetch> {
+        if self.queue.is_empty()
+            || now < self.next_share_at
+            || self.used_turns >= self.share(replica)
+        {
             return None;
         }
         self.used_turns += 1;
+        self.served_readers += 1;
         self.queue.pop_front()
     }
 
@@ -91,11 +97,13 @@ impl ReadyFetches {
 
     pub(super) fn begin_next_share(&mut self, now: Instant) {
         (self.used_turns, self.is_share_of_commit) = (0, false);
-        let may_wait = |first: &ConsumerFetch| now.ms_since(first.ready_since) < PAUSED_WAIT_MAX_MS;
+        if self.served_readers == 0 {
+            return;
+        }
+        let pause_ns = std::mem::take(&mut self.served_readers) * PAUSE_NS_PER_READER;
         let pauses = self.queue.len() > FEW_READERS
-            && self.expected_commit_interval_ns(now) < FREQUENT_COMMITS_NS
-            && self.queue.front().is_some_and(may_wait);
-        self.next_share_at = Instant(if pauses { now.0 + PAUSE_NS } else { 0 });
+            && self.expected_commit_interval_ns(now) < FREQUENT_COMMITS_NS;
+        self.next_share_at = Instant(if pauses { now.0 + pause_ns } else { 0 });
     }
 
     fn expected_commit_interval_ns(&self, now: Instant) -> u64 {

@@ -84,10 +84,17 @@ impl Leader {
     /// Runs iterations until no reader waits for its turn, and returns their deliveries.
     fn settle(&mut self) -> Vec<Delivery> {
         let mut deliveries = self.run_iteration();
-        while self.0.member.service.next_reader_share_at().is_some() {
+        while self.wait_for_next_share() {
             deliveries.extend(self.run_iteration());
         }
         deliveries
+    }
+
+    /// Lets a pause pass. Returns whether any reader waits for its turn.
+    fn wait_for_next_share(&mut self) -> bool {
+        let at = self.0.member.service.next_reader_share_at();
+        self.0.now.instant = self.0.now.instant.max(at.unwrap_or_default());
+        at.is_some()
     }
 
     fn end_waits(&mut self) -> Vec<Delivery> {
@@ -146,6 +153,7 @@ fn thousand_readers_take_turns_and_get_several_commits_in_one_response() {
         }
         let next_iteration_at = leader.0.member.schedule_next_iteration();
         assert!(next_iteration_at.is_some_and(|at| at < leader.0.now.instant.plus_ms(1)));
+        leader.wait_for_next_share();
         if served.len() >= 1000 {
             break;
         }
@@ -162,9 +170,13 @@ fn share_does_not_grow_with_the_time_between_commits() {
         leader.settle();
         leader.0.now.instant = leader.0.now.instant.plus_ms(interval_ms);
         assert_eq!(leader.put(&[b"key"], b"").len(), 4);
+        // The Fetch of a fast reader begins an iteration, but does not end the pause.
+        if interval_ms == 0 {
+            leader.fetch(1, 3, None);
+            assert_eq!(leader.run_iteration(), []);
+            leader.wait_for_next_share();
+        }
         assert_eq!(leader.run_iteration().len(), 16);
-        let pauses = leader.0.member.service.next_reader_share_at() > Some(leader.0.now.instant);
-        assert_eq!(pauses, interval_ms == 0);
     }
 }
 

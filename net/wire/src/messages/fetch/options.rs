@@ -43,6 +43,10 @@ pub struct KeyFilter {
     pub skips_replaced: bool,
     /// Whether values may be replaced with empty ones, and headers may be left out.
     pub omits_values: bool,
+    /// The number of lowest keys that the consumer keeps, if it is limited. With `skips_replaced`,
+    /// a key may be left out if the response has values of more lower keys than that, and no
+    /// tombstone before them.
+    pub key_limit: Option<u32>,
 }
 
 impl Default for KeyFilter {
@@ -55,6 +59,7 @@ impl Default for KeyFilter {
             wanted_end: Offset(i64::MAX),
             skips_replaced: false,
             omits_values: false,
+            key_limit: None,
         }
     }
 }
@@ -106,6 +111,7 @@ message! {
         requires_seen_end: bool [12 +] [tag 7];
         wants_committed_end: bool [12 +] [tag 8];
         has_readers: bool [12 +] [tag 9];
+        key_limit: i32 [12 +] [tag 10] [default -1];
     }
 }
 
@@ -119,6 +125,7 @@ impl From<EncodedOptions> for FetchOptions {
                 wanted_end: encoded.wanted_end,
                 skips_replaced: encoded.skips_replaced,
                 omits_values: encoded.omits_values,
+                key_limit: encoded.key_limit.try_into().ok(),
             },
             read: ReadOptions {
                 age_of: Some(encoded.age_of).filter(|offset| *offset >= Offset(0)),
@@ -136,7 +143,7 @@ impl From<EncodedOptions> for FetchOptions {
 impl From<&FetchOptions> for EncodedOptions {
     fn from(options: &FetchOptions) -> Self {
         let (filter, read) = (&options.key_filter, &options.read);
-        let saturate = |ms: u32| ms.try_into().unwrap_or(i32::MAX);
+        let saturate = |number: u32| number.try_into().unwrap_or(i32::MAX);
         Self {
             prefix: filter.prefix.clone(),
             wanted_end: filter.wanted_end,
@@ -151,6 +158,7 @@ impl From<&FetchOptions> for EncodedOptions {
             requires_seen_end: read.requires_seen_end,
             wants_committed_end: read.wants_committed_end,
             has_readers: options.has_readers,
+            key_limit: filter.key_limit.map_or(-1, saturate),
         }
     }
 }
