@@ -8,7 +8,7 @@ use crate::fetched_batch::FetchedBatch;
 use crate::fetcher::{FETCH_BYTES_MAX, Fetcher, LONG_POLL_MS};
 use crate::key_error::KeyError;
 use crate::session::{FetchSpec, FetchedRecords, SeenLog};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use quorate_format::{BatchError, Decompressor, Record};
 use quorate_types::Offset;
 use quorate_wire::fetch::{KEY_PREFIX_BYTES_MAX, KeyFilter};
@@ -27,6 +27,9 @@ const DECODED_BYTES_MAX: usize = 4 << 20;
 
 /// The estimated memory of a decoded record, in addition to its key, value and headers.
 const RECORD_OVERHEAD_BYTES: usize = 100;
+
+/// The size of the allocations that the entries of a list share.
+const CHUNK_BYTES: usize = 16 << 10;
 
 pub(crate) struct LogCursor {
     /// The next Fetch. Its offset is that of the first record that is not decoded yet.
@@ -170,6 +173,11 @@ impl LogCursor {
         self.is_compacted
     }
 
+    /// Returns whether the node filters by the same prefix as the cursor, and not by its start.
+    pub(crate) fn has_sent_whole_prefix(&self) -> bool {
+        self.key_prefix.len() <= KEY_PREFIX_BYTES_MAX
+    }
+
     pub(crate) fn position(&self) -> Offset {
         self.next_fetch.from_offset
     }
@@ -270,12 +278,33 @@ impl LogCursor {
     /// Decodes the next changes. It filters by the prefix again, because a node may return extra
     /// records.
     pub(crate) fn decode_changes(&mut self) -> Result<Vec<Change>, BatchError> {
+        self.decode_changes_with(Bytes::copy_from_slice)
+    }
+
+    /// Decodes like [`Self::decode_changes`], but neighbouring changes share one allocation. That
+    /// suits a list. In a stream, each change that is kept would hold the memory of dead ones.
+    pub(crate) fn decode_changes_in_chunks(&mut self) -> Result<Vec<Change>, BatchError> {
+        let chunk_bytes = CHUNK_BYTES.min(self.undecoded_batches.len());
+        let mut chunk = BytesMut::new();
+        self.decode_changes_with(|bytes| {
+            if chunk.capacity() < bytes.len() {
+                chunk = BytesMut::with_capacity(chunk_bytes.max(bytes.len()));
+            }
+            chunk.extend_from_slice(bytes);
+            chunk.split().freeze()
+        })
+    }
+
+    fn decode_changes_with(
+        &mut self,
+        mut copy: impl FnMut(&[u8]) -> Bytes,
+    ) -> Result<Vec<Change>, BatchError> {
         let prefix = std::mem::take(&mut self.key_prefix);
         let changes = self.decode(|record| {
             let key = record.key.filter(|key| key.starts_with(&prefix))?;
             Some(Change {
-                key: Bytes::copy_from_slice(key),
-                value: record.value.map(Bytes::copy_from_slice),
+                key: copy(key),
+                value: record.value.map(&mut copy),
                 offset: record.offset,
             })
         });
@@ -287,7 +316,7 @@ impl LogCursor {
     /// position is unchanged and the batches are fetched again.
     pub(crate) fn decode<T>(
         &mut self,
-        convert: impl Fn(&Record) -> Option<T>,
+        mut convert: impl FnMut(&Record) -> Option<T>,
     ) -> Result<Vec<T>, BatchError> {
         let mut rest = std::mem::take(&mut self.undecoded_batches);
         let mut position = self.position();

@@ -140,6 +140,13 @@ impl Locks {
         self.registry.renewer.renews_at_least_every(period)
     }
 
+    /// Returns the TTL of a heartbeat whose age in the log alone says whether its owner is alive.
+    pub(crate) fn logged_heartbeat_ttl(&self, value: &[u8]) -> Option<Duration> {
+        let heartbeat = keys::Heartbeat::parse(value)?;
+        let is_abandoned = self.registry.is_claim_abandoned(heartbeat.claim_id);
+        (!heartbeat.is_expiring && !is_abandoned).then_some(heartbeat.ttl)
+    }
+
     pub(crate) fn owner_reader(&self, name: &[u8]) -> OwnerReader {
         OwnerReader::new(&LockKeys::new(&self.registry, name))
     }

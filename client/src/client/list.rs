@@ -6,7 +6,7 @@
 //! result is complete.
 //!
 //! The records arrive in log order. A limited list therefore keeps the lowest keys that it has seen
-//! so far, and tells the node from which key on it needs nothing any more.
+//! so far, and tells the node how many it keeps and from which key on it needs nothing any more.
 
 use super::Client;
 use crate::cursor::LogCursor;
@@ -19,12 +19,14 @@ use bytes::Bytes;
 use quorate_types::Offset;
 use quorate_wire::fetch::KEY_PREFIX_BYTES_MAX;
 use quorate_wire::get_key::GetKeyResponse;
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 
 /// Maximum number of attempts at a listing, which restarts if tombstones expire, or if the leader
 /// that must confirm it is replaced.
 const LIST_ATTEMPTS_MAX: usize = 10;
+
+/// The number of changes below which a list saves too little memory by merging them early.
+const CHANGES_BEFORE_FIRST_MERGE: usize = 1 << 16;
 
 /// The part of a prefix that [`Client::list_with`] returns.
 #[derive(Clone, Debug, Default)]
@@ -63,39 +65,106 @@ impl ListOptions {
 /// The lowest keys of a list so far.
 struct Page<'a> {
     options: &'a ListOptions,
-    entries: BTreeMap<Bytes, Entry>,
+    /// The sorted entries of the last [`Self::merge`], and then the later changes in log order.
+    changes: Vec<Change>,
+    /// The number of changes at which they are merged again, so that memory follows the live keys.
+    merge_at_count: usize,
     entries_max: usize,
     /// The lowest key that was dropped for lack of space. The page is complete below it.
     end_key: Option<Bytes>,
+    has_seen_tombstone: bool,
 }
 
-impl Page<'_> {
-    fn apply(&mut self, Change { key, value, offset }: Change) {
-        let after_key = self.options.after_key.as_ref();
-        let is_outside = after_key.is_some_and(|after| key <= after)
-            || self.end_key.as_ref().is_some_and(|end| key >= end);
-        let Some(mut value) = value.filter(|_| !is_outside) else {
-            self.entries.remove(&key);
-            return;
-        };
-        if self.options.is_keys_only {
-            value = Bytes::new();
-        }
-        self.entries
-            .insert(key.clone(), Entry { key, value, offset });
-        if self.entries.len() > self.entries_max {
-            self.end_key = self.entries.pop_last().map(|(key, _)| key);
+impl<'a> Page<'a> {
+    fn new(options: &'a ListOptions, entries_max: usize) -> Self {
+        Self {
+            options,
+            changes: Vec::new(),
+            merge_at_count: CHANGES_BEFORE_FIRST_MERGE,
+            entries_max,
+            end_key: None,
+            has_seen_tombstone: false,
         }
     }
 
+    fn apply(&mut self, mut change: Change) {
+        // A node leaves out the keys above those that overfill the page. The page must find its end
+        // before a tombstone makes room again.
+        let is_first_tombstone = change.value.is_none() && !self.has_seen_tombstone;
+        self.has_seen_tombstone |= is_first_tombstone;
+        let is_overfull = self.changes.len() > self.entries_max;
+        if is_first_tombstone && is_overfull || self.changes.len() >= self.merge_at_count {
+            self.merge();
+        }
+        let is_outside = (self.options.after_key.as_ref()).is_some_and(|after| change.key <= after)
+            || self.end_key.as_ref().is_some_and(|end| change.key >= end);
+        if is_outside {
+            return;
+        }
+        if self.options.is_keys_only {
+            change.value = change.value.map(|_| Bytes::new());
+        }
+        self.changes.push(change);
+    }
+
+    /// Reduces the changes to the entries that the page keeps, in the order of their keys.
+    fn merge(&mut self) {
+        sort_by_key_stably(&mut self.changes);
+        self.changes.dedup_by(|newer, older| {
+            let is_same_key = newer.key == older.key;
+            if is_same_key {
+                std::mem::swap(newer, older);
+            }
+            is_same_key
+        });
+        self.changes.retain(|change| change.value.is_some());
+        if let Some(dropped) = self.changes.get(self.entries_max) {
+            self.end_key = Some(dropped.key.clone());
+            self.changes.truncate(self.entries_max);
+        }
+        self.merge_at_count = CHANGES_BEFORE_FIRST_MERGE.max(4 * self.changes.len());
+    }
+
     /// Lets the node leave out the records that this page would ignore.
-    fn narrow_filter(&self, cursor: &mut LogCursor) {
+    fn narrow_filter(&mut self, cursor: &mut LogCursor) {
+        if self.changes.len() > self.entries_max {
+            self.merge();
+        }
         let sendable =
             |key: &Option<Bytes>| key.clone().filter(|key| key.len() <= KEY_PREFIX_BYTES_MAX);
+        let has_sent_prefix = cursor.has_sent_whole_prefix();
         let filter = &mut cursor.next_fetch.filter;
         filter.after_key = sendable(&self.options.after_key);
         filter.end_key = sendable(&self.end_key);
         filter.omits_values = self.options.is_keys_only;
+        // The node must count only keys that the page counts too.
+        let may_limit = has_sent_prefix
+            && filter.after_key == self.options.after_key
+            && !self.has_seen_tombstone;
+        filter.key_limit = self.entries_max.try_into().ok().filter(|_| may_limit);
+    }
+}
+
+/// Sorts first by the 16 bytes after the keys' common prefix. Those decide most comparisons, which
+/// then need not look at keys that are scattered in memory.
+fn sort_by_key_stably(changes: &mut [Change]) {
+    if changes.is_sorted_by_key(|change| &change.key) {
+        return;
+    }
+    let shared_with_first = |change: &Change| {
+        let pairs = change.key.iter().zip(&changes[0].key);
+        pairs.take_while(|(left, right)| left == right).count()
+    };
+    let common = changes.iter().map(shared_with_first).min().unwrap_or(0);
+    let head = |change: &Change| {
+        let (rest, mut head) = (&change.key[common..], [0; 16]);
+        let length = rest.len().min(head.len());
+        head[..length].copy_from_slice(&rest[..length]);
+        u128::from_be_bytes(head)
+    };
+    changes.sort_by_cached_key(head);
+    for equal_heads in changes.chunk_by_mut(|left, right| head(left) == head(right)) {
+        equal_heads.sort_by(|left, right| left.key.cmp(&right.key));
     }
 }
 
@@ -121,7 +190,8 @@ impl Client {
     /// Lists like [`Self::list`], but only a page of the entries, or only their keys.
     ///
     /// Each page is a snapshot of its own. A key that exists during all calls appears exactly once.
-    /// If keys were written out of order, each page costs about a whole list, so prefer large ones.
+    /// If keys were written out of order, the node reads much more than the page, so prefer large
+    /// pages.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
@@ -170,20 +240,21 @@ impl Client {
     ) -> Result<(Listing, LogCursor), KeyError> {
         let limit = options.limit.unwrap_or(usize::MAX);
         // The spare entries replace those that are deleted during the scan.
-        let mut entries_max = limit.saturating_mul(2).saturating_add(1);
+        let mut entries_max = limit.saturating_add(limit / 16 + 2);
         loop {
-            let mut page = Page {
-                options,
-                entries: BTreeMap::new(),
-                entries_max,
-                end_key: None,
-            };
+            let mut page = Page::new(options, entries_max);
             let log = self.pipelines.log_offsets(class).await?;
             let mut cursor = LogCursor::for_list(prefix, &log).allow_replicas(replica_seed);
             let end = self.scan(&mut cursor, log, &mut page, class).await?;
-            let has_more = page.entries.len() > limit;
+            page.merge();
+            let has_more = page.changes.len() > limit;
             if has_more || page.end_key.is_none() {
-                let entries = page.entries.into_values().take(limit).collect();
+                let entries = page.changes.into_iter().take(limit).map(|change| Entry {
+                    key: change.key,
+                    value: change.value.expect("a merge drops the tombstones"),
+                    offset: change.offset,
+                });
+                let entries = entries.collect();
                 let listing = Listing {
                     entries,
                     end,
@@ -213,7 +284,7 @@ impl Client {
                 } else if cursor.needs_fetch() {
                     cursor.on_fetch_result(self.fetch_for_list(&cursor.next_fetch).await)?;
                 }
-                for change in cursor.decode_changes()? {
+                for change in cursor.decode_changes_in_chunks()? {
                     page.apply(change);
                 }
             }
@@ -244,5 +315,57 @@ impl Client {
             Some(fetched) => Ok(fetched),
             None => self.pipelines.fetch(spec.clone()).await,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn apply(page: &mut Page, changes: &[(&'static str, Option<&'static str>)]) {
+        for (key, value) in changes {
+            page.apply(Change {
+                key: (*key).into(),
+                value: value.map(Bytes::from),
+                offset: Offset(0),
+            });
+        }
+        page.merge();
+    }
+
+    #[test]
+    fn newest_change_of_each_key_counts() {
+        let options = ListOptions::new();
+        let page = &mut Page::new(&options, usize::MAX);
+        apply(page, &[("b", Some("1")), ("a", Some("1")), ("c", None)]);
+        apply(page, &[("b", None), ("b", Some("2")), ("a", None)]);
+        let entries = page.changes.iter().map(|it| (&it.key, &it.value));
+        assert!(entries.eq([(&"b".into(), &Some("2".into()))]));
+    }
+
+    #[test]
+    fn keys_with_equal_heads_and_trailing_zeros_sort_like_any_bytes() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut change = |offset| Change {
+            key: (0..rng.usize(2..24))
+                .map(|_| u8::from(rng.u8(..9) == 0))
+                .collect(),
+            value: None,
+            offset: Offset(offset),
+        };
+        let mut sorted = Vec::from_iter((0..2000).map(&mut change));
+        let mut expected = sorted.clone();
+        expected.sort_by(|left, right| left.key.cmp(&right.key));
+        sort_by_key_stably(&mut sorted);
+        assert_eq!(sorted, expected);
+    }
+
+    #[test]
+    fn page_that_was_overfull_keeps_its_end_after_deletions() {
+        let options = ListOptions::new().limit(1);
+        let page = &mut Page::new(&options, 2);
+        let values = ["c", "a", "b"].map(|key| (key, Some("")));
+        apply(page, &[&values[..], &[("a", None), ("b", None)]].concat());
+        assert_eq!((page.changes.len(), &page.end_key), (0, &Some("c".into())));
     }
 }

@@ -7,7 +7,8 @@
 //! Any other registration writes heartbeats. While those arrive in time, the follower asks nothing.
 //! Otherwise it reads the registration's lock, so that the leader decides by the heartbeat's age,
 //! as it does for any lock. The follower deletes such an expired registration before it reports the
-//! change, because that age begins again with each leader.
+//! change, because that age begins again with each leader. New registrations, such as those of the
+//! first list, share one question: if the oldest heartbeat is young, so are the others.
 //!
 //! An idle follower costs the leader one response for each long poll, so it waits as long as it
 //! can. It must notice a hung leader well before a new one can expire a member, which takes a whole
@@ -25,6 +26,7 @@ use crate::lock::{
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use bytes::Bytes;
 use quorate_types::Offset;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::mem::{replace, take};
@@ -246,10 +248,37 @@ impl MemberTracker {
             }
         }
         let now = Instant::now();
+        self.accept_young_heartbeats(now).await;
         while let Some((_, name)) = self.checks.first().filter(|one| one.0 <= now).cloned() {
             self.check_heartbeat(&name).await?;
         }
         Ok(())
+    }
+
+    /// Makes members of the new registrations whose heartbeats have over half of their TTL left.
+    /// The others keep their checks, also after an error.
+    async fn accept_young_heartbeats(&mut self, now: Instant) {
+        let due = self.checks.iter().take_while(|(at, _)| *at <= now);
+        let new = due.filter(|(_, name)| !self.members.contains_key(name));
+        let mut candidates = Vec::from_iter(new.filter_map(|(_, name)| {
+            let lock = self.entry(name, LOCK_SUFFIX)?.clone();
+            let heartbeat = self.entry(name, HEARTBEAT_SUFFIX)?;
+            let ttl = self.client.locks.logged_heartbeat_ttl(&heartbeat.value)?;
+            Some((heartbeat.offset.max(lock.offset), name.clone(), lock, ttl))
+        }));
+        candidates.sort_unstable_by_key(|(offset, ..)| Reverse(*offset));
+        while let [_, .., (oldest, _, lock, _)] = &candidates[..] {
+            let (pipelines, asked_at) = (&self.client.pipelines, Instant::now());
+            let query = pipelines.query_lock_record_age(&lock.key, *oldest, self.keys.position());
+            let Ok(response) = query.await else { return };
+            let age = response.record_age.unwrap_or_default();
+            let is_young = |candidate: &mut (_, _, _, Duration)| age < candidate.3 / 2;
+            for (_, name, lock, ttl) in candidates.extract_if(.., is_young) {
+                self.schedule_check(&name, Some(asked_at + (ttl - age)));
+                self.set_member(&name, Some((lock.value, lock.offset)));
+            }
+            candidates.pop();
+        }
     }
 
     async fn check_heartbeat(&mut self, name: &Bytes) -> Result<(), KeyError> {

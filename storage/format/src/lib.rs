@@ -34,6 +34,7 @@ mod metadata_layouts;
 mod metadata_record;
 mod partition_metadata;
 mod policy;
+mod printable;
 mod produced;
 mod quorum_state_file;
 mod record;
@@ -99,6 +100,7 @@ pub use mark::{
 pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
+pub use printable::printable_text;
 pub use produced::{
     BatchInfo, check_produced, copy_with_mapped_producer_id, copy_with_producer_fields,
     dedup_floor_offset, mark_batch_as_proposal, set_dedup_floor_offset,

@@ -477,15 +477,9 @@ fn record_dumps(
 }
 
 fn format_as_text_or_hex(bytes: &[u8]) -> String {
-    use fmt::Write;
-    use std::fmt;
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.contains(char::is_control) => text.to_owned(),
-        _ => bytes.iter().fold("0x".to_owned(), |mut text, byte| {
-            // Writing to a string cannot fail.
-            let _ = write!(text, "{byte:02x}");
-            text
-        }),
+    match quorate_format::printable_text(bytes) {
+        Some(text) => text.to_owned(),
+        None => format!("0x{}", data_encoding::HEXLOWER.encode(bytes)),
     }
 }
 

@@ -119,7 +119,7 @@ async fn execute(
             found
                 .entry
                 .map(drop)
-                .ok_or_else(|| Failure::Absent(escape_control_chars(key)))
+                .ok_or_else(|| Failure::Absent(escape_control_chars(key).into_owned()))
         }
         KeyCommand::List {
             prefix,
@@ -254,18 +254,14 @@ impl Printer {
         if shown.omits_value {
             return self.out.write_bytes_line(&[shown.key]);
         }
-        let offset = format!("{}: ", shown.offset.unwrap_or_default());
+        self.out.write_offset(shown.offset.unwrap_or_default())?;
         let verb = if shown.value.is_some() {
             " = "
         } else {
             " deleted"
         };
-        self.out.write_bytes_line(&[
-            offset.as_bytes(),
-            shown.key,
-            verb.as_bytes(),
-            shown.value.unwrap_or_default(),
-        ])
+        self.out
+            .write_bytes_line(&[shown.key, verb.as_bytes(), shown.value.unwrap_or_default()])
     }
 }
 

@@ -12,7 +12,7 @@ use quorate_storage::{
 };
 use serde::Serialize;
 use std::path::Path;
-use std::{fs, io};
+use std::{fmt, fs, io};
 
 /// Prints the batches in a file or log directory, stopping at the first error.
 pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
@@ -28,11 +28,7 @@ pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
     for batch in dump_log(&args.path, listed)? {
         match batch {
             Ok(batch) if args.json => out.write_json(&batch)?,
-            Ok(batch) => {
-                for line in format_batch(&batch) {
-                    out.write_line(line)?;
-                }
-            }
+            Ok(batch) => out.write_line(format_batch(&batch))?,
             // Show the batches that were read before the error.
             Err(error) => {
                 out.flush()?;
@@ -169,7 +165,7 @@ fn ensure_dir_has_segments(dir: &Path) -> Result<(), CliError> {
 }
 
 /// Formats a batch as one line, followed by one line per record if records were requested.
-fn format_batch(batch: &BatchDump) -> Vec<String> {
+fn format_batch(batch: &BatchDump) -> impl fmt::Display {
     let mut line = format!(
         "{} {}: offsets {} to {}, epoch {}, {} records, {} bytes, crc {:08x}",
         batch.segment,
@@ -191,17 +187,21 @@ fn format_batch(batch: &BatchDump) -> Vec<String> {
     if let Some(fault) = &batch.unreadable {
         line += &format!(", unreadable records: {fault}");
     }
-    let records = batch.records.iter().flatten().map(format_record);
-    std::iter::once(line).chain(records).collect()
+    fmt::from_fn(move |f| {
+        f.write_str(&line)?;
+        let mut records = batch.records.iter().flatten();
+        records.try_for_each(|record| write_record(f, record))
+    })
 }
 
-fn format_record(record: &RecordDump) -> String {
+/// Writes `record` on a new line.
+fn write_record(f: &mut fmt::Formatter<'_>, record: &RecordDump) -> fmt::Result {
     let metadata = record.metadata.as_ref().map(ToString::to_string);
     let value = metadata.as_ref().or(record.value.as_ref());
     let value = value.map_or("(no value)", String::as_str);
     match &record.key {
-        Some(key) => format!("  {}: {key} = {value}", record.offset),
-        None => format!("  {}: {value}", record.offset),
+        Some(key) => write!(f, "\n  {}: {key} = {value}", record.offset),
+        None => write!(f, "\n  {}: {value}", record.offset),
     }
 }
 
@@ -234,8 +234,10 @@ mod tests {
         let path = dir.path().join("00000000000000000040.log");
         fs::write(&path, batches.concat()).unwrap();
         let dump = dump_log(&path, listed).unwrap();
-        dump.flat_map(|batch| format_batch(&batch.unwrap()))
-            .collect()
+        let text: String = dump
+            .map(|batch| format!("{}\n", format_batch(&batch.unwrap())))
+            .collect();
+        text.lines().map(str::to_owned).collect()
     }
 
     #[test]

@@ -1,9 +1,14 @@
 //! Fallible writes to standard output, used because `println!` panics on a closed pipe.
 
 use super::CliError;
+use quorate_raft::Offset;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::ser::SerializeMap;
+use std::borrow::Cow;
 use std::io::{self, IsTerminal, StdoutLock, Write};
+
+/// The capacity of a pipe, and so the most that one write can hand over without waiting.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// Standard output, buffered until [`Output::flush`].
 pub(super) struct Output {
@@ -14,7 +19,7 @@ pub(super) struct Output {
 impl Output {
     pub(super) fn new() -> Self {
         Self {
-            out: io::BufWriter::new(io::stdout().lock()),
+            out: io::BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()),
             is_terminal: io::stdout().is_terminal(),
         }
     }
@@ -22,6 +27,11 @@ impl Output {
     /// Writes `line` followed by a newline.
     pub(super) fn write_line(&mut self, line: impl std::fmt::Display) -> io::Result<()> {
         writeln!(self.out, "{line}")
+    }
+
+    /// Writes `offset`, and the separator before the rest of its record's line.
+    pub(super) fn write_offset(&mut self, offset: Offset) -> io::Result<()> {
+        write!(self.out, "{offset}: ")
     }
 
     /// Writes user-supplied bytes as one line, escaping them if the output is a terminal.
@@ -65,8 +75,11 @@ impl Output {
 }
 
 /// Converts bytes to text that is safe to print, escaping all control characters except tabs.
-pub(super) fn escape_control_chars(bytes: &[u8]) -> String {
-    let mut text = String::new();
+pub(super) fn escape_control_chars(bytes: &[u8]) -> Cow<'_, str> {
+    if let Some(text) = quorate_format::printable_text(bytes) {
+        return text.into();
+    }
+    let mut text = String::with_capacity(bytes.len());
     for c in String::from_utf8_lossy(bytes).chars() {
         if c.is_control() && c != '\t' {
             text.extend(c.escape_default());
@@ -74,7 +87,7 @@ pub(super) fn escape_control_chars(bytes: &[u8]) -> String {
             text.push(c);
         }
     }
-    text
+    text.into()
 }
 
 /// Serializes `bytes` as a string under `name`, or as hexadecimal under `<name>_hex` if they are
@@ -88,11 +101,8 @@ pub(super) fn serialize_bytes<M: SerializeMap>(
         None => map.serialize_entry(name, &None::<()>),
         Some(Ok(text)) => map.serialize_entry(name, text),
         Some(Err(_)) => {
-            let hex = bytes
-                .unwrap_or_default()
-                .iter()
-                .map(|byte| format!("{byte:02x}"));
-            map.serialize_entry(&format!("{name}_hex"), &hex.collect::<String>())
+            let hex = data_encoding::HEXLOWER.encode(bytes.unwrap_or_default());
+            map.serialize_entry(&format!("{name}_hex"), &hex)
         }
     }
 }

@@ -11,9 +11,9 @@ use quorate_raft::Offset;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::collections::VecDeque;
-use std::io;
 use std::mem::replace;
 use std::ops::Range;
+use std::{fmt, io};
 
 /// Prints committed records, starting at `--from`, at the last `--lines` or at the beginning of the
 /// log.
@@ -195,7 +195,7 @@ impl Printer {
             (metadata, true) => self.out.write_json(&JsonRecord { record, metadata }),
             (Some(metadata), false) => self
                 .out
-                .write_line(format!("{}: {metadata}", record.offset)),
+                .write_line(format_args!("{}: {metadata}", record.offset)),
             (None, false) => self.out.write_line(format_record(record)),
         }
     }
@@ -203,14 +203,15 @@ impl Printer {
 
 /// Formats a record as `offset: value` or `offset: key = value`. Control characters are escaped, so
 /// that a producer cannot inject terminal sequences.
-fn format_record(record: &Record<'_>) -> String {
+fn format_record(record: &Record<'_>) -> impl fmt::Display {
     let value = record
         .value
         .map_or("(no value)".into(), escape_control_chars);
-    match record.key {
-        Some(key) => format!("{}: {} = {value}", record.offset, escape_control_chars(key)),
-        None => format!("{}: {value}", record.offset),
-    }
+    let key = record.key.map(escape_control_chars);
+    fmt::from_fn(move |f| match &key {
+        Some(key) => write!(f, "{}: {key} = {value}", record.offset),
+        None => write!(f, "{}: {value}", record.offset),
+    })
 }
 
 /// The JSON form of a record, with `offset`, `timestamp`, `key`, `value` and `headers`.
@@ -276,19 +277,20 @@ mod tests {
         stored.next().unwrap().unwrap()
     }
 
+    fn line(key: Option<&[u8]>, value: Option<&[u8]>) -> String {
+        format_record(&record(key, value)).to_string()
+    }
+
     #[test]
     fn text_output_prints_one_line_per_record() {
-        assert_eq!(format_record(&record(None, Some(b"hello"))), "5: hello");
-        assert_eq!(format_record(&record(Some(b"k"), Some(b"v"))), "5: k = v");
-        assert_eq!(
-            format_record(&record(Some(b"k"), None)),
-            "5: k = (no value)"
-        );
+        assert_eq!(line(None, Some(b"hello")), "5: hello");
+        assert_eq!(line(Some(b"k"), Some(b"v")), "5: k = v");
+        assert_eq!(line(Some(b"k"), None), "5: k = (no value)");
     }
 
     #[test]
     fn terminal_control_characters_in_records_are_escaped() {
-        let line = format_record(&record(None, Some(b"a\x1b[2J\nb\tc\xff")));
+        let line = line(None, Some(b"a\x1b[2J\nb\tc\xff"));
         assert_eq!(line, "5: a\\u{1b}[2J\\nb\tc\u{fffd}");
     }
 

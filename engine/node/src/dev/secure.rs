@@ -3,7 +3,6 @@
 use super::DevError;
 use super::certs::Authority;
 use quorate_security::{Change, ClientSecurity, Credential, Hash, UserChange, change_file, random};
-use std::fmt::Write as _;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -57,10 +56,7 @@ pub(super) fn create_security_files(dir: &Path, now_s: u64) -> Result<(), DevErr
     let authority = Authority::open(&certs, now_s)?;
     let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     authority.issue(NODE_CERT_NAME, &hosts, CERT_VALIDITY_DAYS)?;
-    let mut password = String::new();
-    for byte in random::<16>() {
-        write!(password, "{byte:02x}").expect("a String takes everything");
-    }
+    let password = data_encoding::HEXLOWER.encode(&random::<16>());
     let hash = Hash::Sha256;
     let credential = Credential::of_password(hash, &password);
     let user = UserChange::Set(SUPER_USER_NAME.to_owned(), hash, credential);

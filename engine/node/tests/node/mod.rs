@@ -31,6 +31,7 @@ mod oldest_release;
 mod own_files;
 mod pages;
 mod quota;
+mod read_costs;
 mod recovery_point;
 mod refusals;
 mod scheduling;

@@ -114,6 +114,28 @@ async fn register(client: &Client, id: impl ToString) -> TestResult<Registration
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn first_list_of_members_with_heartbeats_takes_a_few_requests() -> TestResult {
+    let counts = RequestCounts::default();
+    let voter = counts.start_voter()?;
+    let client = client_of(&voter).await?;
+    let claim = |id: &str, ttl_ms| {
+        let heartbeat = format!("{ttl_ms} claim");
+        [("lock", ""), ("heartbeat", &heartbeat)]
+            .map(|(key, value)| Write::put(format!("workers/{id}/{key}"), value))
+    };
+    client.write(&claim("dead", 100)).await?;
+    let live = (0..300).flat_map(|id| claim(&id.to_string(), 600_000));
+    client.write(&Vec::from_iter(live)).await?;
+    client.write(&claim("dead-too", 100)).await?;
+    sleep(s(1)).await;
+    counts.take();
+    assert_eq!(client.follow_members("workers/").next().await?.len(), 300);
+    let [_, fetches, others] = counts.take();
+    assert!(fetches + others < 40, "{fetches} + {others} requests");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn fleet_writes_nothing_while_idle_and_nobody_makes_a_request_per_member() -> TestResult {
     let counts = RequestCounts::default();
     let voter = counts.start_voter()?;
