@@ -43,7 +43,11 @@ fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
+/// Also seeds the provider's random numbers. That takes 45 ms if AWS-LC was built with its jitter
+/// source, and the first handshake would spend them on a node's event loop.
 fn crypto_provider_with_suites(suites: &[SupportedCipherSuite]) -> Arc<CryptoProvider> {
+    // A handshake reports it if there are no random numbers.
+    let _ = crypto_provider().secure_random.fill(&mut [0]);
     Arc::new(CryptoProvider {
         cipher_suites: suites.to_vec(),
         ..aws_lc_rs::default_provider()

@@ -387,7 +387,7 @@ pub(super) struct ServerArgs {
     /// Stop when the parent process with this id ends
     #[arg(long, hide = true, value_name = "PID")]
     pub die_with_parent: Option<i32>,
-    /// Accept a file system that may lose records, for `quorate dev`
+    /// Run as a voter of `quorate dev`, also on a file system that may lose records
     #[arg(long, hide = true)]
     pub for_trial: bool,
 }

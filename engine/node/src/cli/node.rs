@@ -178,10 +178,10 @@ pub(super) fn run_server(args: &ServerArgs) -> Result<(), CliError> {
         exit_with_parent(parent)?;
     }
     if args.for_trial {
-        Ok(run_node(
-            ServerConfig::from_file(&args.config)?,
-            Purpose::Trial,
-        )?)
+        let mut config = ServerConfig::from_file(&args.config)?;
+        // `quorate dev` formats all voters together, and never starts one that has lost its data.
+        config.skips_bootstrap_wait = true;
+        Ok(run_node(config, Purpose::Trial)?)
     } else {
         let config = read_config(&args.config)?;
         config.check_closed_to_network()?;
