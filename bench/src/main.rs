@@ -27,7 +27,7 @@ mod systems;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use commands::commit_cost::{costs, loops, stages};
 use commands::comparisons::{
-    compare, etcd_api, fleet, keys, kubernetes, libraries, readers, rivals, volumes,
+    calls, compare, etcd_api, fleet, keys, kubernetes, libraries, readers, rivals, volumes,
 };
 use commands::help;
 use commands::local_quorum::{
@@ -109,6 +109,11 @@ enum Command {
     ///
     /// Run `bench/peers/get` first, and build with `--features peers`.
     Keys(keys::Arguments),
+    /// Measure single calls on a small and a large store: CPU time, disk reads and bytes sent
+    ///
+    /// The command needs `ss` of iproute2. For librdkafka and etcd, run `bench/peers/get` first,
+    /// and build with `--features peers`. `quorate-etcd` must then lie beside this program.
+    Calls(calls::Arguments),
     /// Compare what many readers cost a commit with an older build and with etcd, in one run
     ///
     /// The command measures commit latency, the readers' delay and the leader's CPU time. Times in
@@ -127,7 +132,7 @@ enum Command {
     /// The process that `fleet` starts for its workers
     #[command(hide = true)]
     WorkerProcess,
-    /// Measure memory, start, get and list of one voter, by the number of its keys
+    /// Measure the memory and the start of one voter, by the number of its keys
     KeyIndex(key_index::Arguments),
     /// Compare the embedded engine with openraft and dragonboat, in one run
     ///
@@ -214,6 +219,7 @@ fn run(command: Command) -> Outcome<()> {
     match command {
         Command::Hosts(arguments) => hosts::run(&arguments),
         Command::Flamegraph(arguments) => flame::run(&arguments),
+        Command::Calls(arguments) => calls::run(&arguments),
         Command::Soak(arguments) => soak::run(&arguments),
         Command::Loops(arguments) => loops::run(&arguments),
         Command::Rivals(arguments) => rivals::run(&arguments),

@@ -4,6 +4,7 @@
 //! Most measurements run this binary again with `--json`. Each topic has a module that turns the
 //! output into a page. `origin` records where and when results were measured.
 
+mod calls;
 mod contenders;
 mod defects;
 mod etcd;
@@ -37,7 +38,7 @@ const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The pages of `report all`.
-const PAGES: [&str; 12] = [
+const PAGES: [&str; 13] = [
     "performance",
     "etcd",
     "kubernetes",
@@ -47,12 +48,13 @@ const PAGES: [&str; 12] = [
     "readers",
     "fleet",
     "keys",
+    "calls",
     "security",
     "snapshots",
     "storage",
 ];
 
-const TOPICS: [&str; 13] = [
+const TOPICS: [&str; 14] = [
     "all",
     "performance",
     "storage",
@@ -63,6 +65,7 @@ const TOPICS: [&str; 13] = [
     "snapshots",
     "security",
     "keys",
+    "calls",
     "libraries",
     "etcd",
     "kubernetes",
@@ -194,6 +197,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         "etcd" => etcd::write(&report)?,
         "kubernetes" => kubernetes::write(&report)?,
         "keys" => keys::write(&report)?,
+        "calls" => calls::write(&report)?,
         "defects" => defects::write(&report)?,
         "readers" => readers::write(&report)?,
         "fleet" => fleet::write(&report)?,

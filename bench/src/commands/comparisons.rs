@@ -1,5 +1,6 @@
 //! The commands that compare Quorate with other systems.
 
+pub(crate) mod calls;
 pub(crate) mod compare;
 pub(crate) mod contenders;
 pub(crate) mod etcd_api;

@@ -14,6 +14,7 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
             "compare",
             "volumes",
             "keys",
+            "calls",
             "readers",
             "fleet",
             "libraries",

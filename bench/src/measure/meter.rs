@@ -148,10 +148,20 @@ pub(crate) fn all_are_running(processes: &[u32]) -> bool {
 
 /// Returns the user and system CPU time of `/proc/<process>`, in seconds.
 pub(crate) fn cpu_seconds(process: &str) -> io::Result<f64> {
+    user_and_system_seconds(process, 11)
+}
+
+/// Returns the CPU time of all child processes that this process has waited for, in seconds.
+pub(crate) fn children_cpu_seconds() -> io::Result<f64> {
+    user_and_system_seconds("self", 13)
+}
+
+/// Adds two fields of a `stat` file, the first of which has `index` after the command name.
+fn user_and_system_seconds(process: &str, index: usize) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // Skip the command name, which may contain spaces.
     let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields);
-    let ticks = fields.split_whitespace().skip(11).take(2);
+    let ticks = fields.split_whitespace().skip(index).take(2);
     let ticks: f64 = ticks.flat_map(str::parse::<f64>).sum();
     Ok(ticks / rustix::param::clock_ticks_per_second() as f64)
 }

@@ -8,7 +8,7 @@ use crate::commands::comparisons::keys::{
 };
 use crate::commands::storage::key_index;
 use crate::measure::Outcome;
-use crate::measure::statistics::{format_tiny_value, median_and_range, ratios};
+use crate::measure::statistics::{median_and_range, ratios};
 use crate::measure::table::{self, decimal};
 use crate::systems::quorate::flush_method;
 
@@ -39,14 +39,11 @@ the ratios within each round. The calls take turns, and each round starts one ca
 
 const INDEX_METHOD_TEXT: &str = "\
 One voter gets keys and values of 16 bytes each, in batches of 1,000. The log is removed from the
-page cache before each start, get and list.
+page cache before each start.
 
 - **Index** is the metric `quorate_key_index_bytes` after the load.
 - **Start** is the time from the start of the process, after SIGKILL, until a conditional put
-  succeeds. It includes the client's pause before its last retry, at most 0.5 s.
-- **Get** reads 200 keys from the older half of the log, after a start. The node reads the whole
-  batch of each key.
-- **List** returns 100 keys. The node skips the parts of the log that lack their prefix.\n";
+  succeeds. It includes the client's pause before its last retry, at most 0.5 s.\n";
 
 const COMPARED_CALLS: [(&str, &str); 6] = [
     (CONDITIONAL_PUT, ETCD_TXN),
@@ -86,7 +83,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         "{INTRODUCTION}{}\n{origin}\n\nRun `bench/peers/get` first.\n\n{command}\n\
          ## Calls\n\n{}\nEach figure has {rounds} rounds of {seconds} s, each after a warm-up.\n\
          {CALLS_METHOD_TEXT}\n## Many keys\n\n{}\n\
-         The times of start and list are medians of {starts} rounds.\n{INDEX_METHOD_TEXT}\n\
+         The times of the start are medians of {starts} rounds.\n{INDEX_METHOD_TEXT}\n\
          The raw data are [the rounds of the calls](data/keys-rounds.json) and \
          [the last table](data/keys-index.csv).\n",
         ratio_table(&calls),
@@ -123,16 +120,12 @@ fn call_table(rows: &[Row]) -> String {
 
 fn index_table(rows: &[key_index::Row]) -> String {
     table::from_rows(rows, |row| {
-        let list_s = format_tiny_value(row.list_s, 2).unwrap_or_else(|| decimal(row.list_s, 2));
         [
             ("keys", row.keys.to_string()),
             ("index: bytes per key", decimal(row.index_bytes_per_key, 1)),
             ("resident after the load: MiB", decimal(row.loaded_mib, 0)),
             ("resident after a start: MiB", decimal(row.started_mib, 0)),
             ("start: s", decimal(row.start_s, 2)),
-            ("get: p50 us", decimal(row.get_p50_us, 0)),
-            ("get: KiB from the disk", decimal(row.disk_kib_per_get, 0)),
-            ("list: s", list_s),
         ]
     })
 }

@@ -33,9 +33,18 @@ pub(crate) fn binary_path(name: &str, peers: &Path) -> Outcome<PathBuf> {
 
 /// Starts three members of the system `name`, and waits for their leader.
 pub(crate) fn start(name: &str, peers: &Path, site: &Site) -> Outcome<Processes> {
+    start_members(name, 3, peers, site)
+}
+
+pub(crate) fn start_members(
+    name: &str,
+    count: u16,
+    peers: &Path,
+    site: &Site,
+) -> Outcome<Processes> {
     let program = binary_path(name, peers)?;
     let mut nodes = Processes::new(&site.base_dir)?;
-    let members = (0..3).map(|number| Member::new(&nodes, site, number, number.into()));
+    let members = (0..count).map(|number| Member::new(&nodes, site, number, number.into()));
     let members = members.collect::<Outcome<Vec<_>>>()?;
     for member in &members {
         let mut command = member.command(&program, &members, &member.data_dir(&nodes, site));

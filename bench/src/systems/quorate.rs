@@ -218,6 +218,13 @@ impl Quorum {
         Ok(())
     }
 
+    /// Deletes the data of the stopped node `id`, and runs `quorate start --from` for it.
+    pub(crate) fn start_from_backup(&mut self, id: i32, backup: &Path) -> io::Result<()> {
+        fs::remove_dir_all(self.data_dir(id))?;
+        let mut command = self.quorate_start_command(id);
+        self.voters.spawn(id, command.arg("--from").arg(backup))
+    }
+
     /// Waits for a leader and returns its connection details.
     pub(crate) fn leader(&self) -> Outcome<Leader> {
         leader::find(&self.servers(), TOPIC)

@@ -1,5 +1,6 @@
 //! Runs the benchmark commands briefly and checks their results.
 
+mod calls;
 mod common;
 mod costs;
 mod defects;

@@ -1,23 +1,34 @@
 //! A reader of Quorate that sends the Fetches of `quorate-client`, but decodes no values.
+//!
+//! One thread of these must keep a leader busy. So all readers share one buffer and one decoded
+//! response, which stay in the processor's cache.
 
 use super::{Receipts, Spec, monotonic_ns, own_prefix};
 use crate::clients::TOPIC;
 use crate::measure::Outcome;
 use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, batches, keyed_records};
-use quorate_net::outbound::Outbound;
+use quorate_net::outbound::{LastResponse, Outbound};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::fetch::{FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic};
 use quorate_wire::metadata::MetadataRequest;
 use quorate_wire::{ApiRequest, ApiResponse, Uuid};
 use std::cell::RefCell;
 use std::convert::Infallible;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::ready;
+use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 
 /// The time for which `quorate-client` lets a node hold a Fetch.
 const LONG_POLL_MS: usize = 500;
 const FETCH_BYTES: i32 = 1 << 20;
 const READ_BUFFER_BYTES: usize = 64 << 10;
+
+thread_local! {
+    static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BUFFER_BYTES]);
+    static LAST_RESPONSE: RefCell<LastResponse> = RefCell::default();
+}
 
 /// Runs reader `number` until it fails.
 pub(super) async fn follow(
@@ -32,28 +43,37 @@ pub(super) async fn follow(
     // work in bursts. A first wait of a different length for each reader spreads that work evenly.
     let mut wait_ms = LONG_POLL_MS * (number + 1) / spec.count;
     loop {
-        let response = connection.call(&request).await?;
-        let now = monotonic_ns();
-        let response = fetched_partition(&response)?;
+        connection.call(&request).await?;
         let ApiRequest::Fetch(fetch) = &mut request else {
             unreachable!("the request was made from a Fetch");
         };
         fetch.max_wait_ms = i32::try_from(std::mem::replace(&mut wait_ms, LONG_POLL_MS))?;
         let next = &mut fetch.topics[0].partitions[0];
-        let mut receipts = receipts.borrow_mut();
-        receipts.is_connected = true;
-        for part in &response.records {
-            for batch in batches(part) {
-                let (header, range) = batch?;
-                next.fetch_offset = header.end_offset();
-                add_batch(&mut receipts, &header, &part[range], now)?;
-            }
-        }
-        next.fetch_offset = next.fetch_offset.max(response.next_offset);
+        LAST_RESPONSE
+            .with_borrow(|last| note_records(&last.response, &mut receipts.borrow_mut(), next))?;
         if spec.has_own_prefixes {
             next.tombstones_from = next.fetch_offset;
         }
     }
+}
+
+/// Adds the records of `response` to `receipts`, and moves the `next` Fetch past them.
+fn note_records(
+    response: &ApiResponse,
+    receipts: &mut Receipts,
+    next: &mut FetchPartition,
+) -> Outcome<()> {
+    let (now, response) = (monotonic_ns(), fetched_partition(response)?);
+    receipts.is_connected = true;
+    for part in &response.records {
+        for batch in batches(part) {
+            let (header, range) = batch?;
+            next.fetch_offset = header.end_offset();
+            add_batch(receipts, &header, &part[range], now)?;
+        }
+    }
+    next.fetch_offset = next.fetch_offset.max(response.next_offset);
+    Ok(())
 }
 
 fn add_batch(receipts: &mut Receipts, header: &BatchHeader, batch: &[u8], now: u64) -> Outcome<()> {
@@ -113,7 +133,6 @@ fn fetched_partition(response: &ApiResponse) -> Outcome<&FetchPartitionResponse>
 struct Connection {
     stream: TcpStream,
     outbound: Outbound,
-    buffer: Vec<u8>,
 }
 
 impl Connection {
@@ -123,7 +142,6 @@ impl Connection {
         let mut connection = Self {
             stream,
             outbound: Outbound::new("quorate-bench"),
-            buffer: Vec::with_capacity(READ_BUFFER_BYTES),
         };
         while connection.outbound.next_response()?.is_none() && !connection.outbound.is_ready() {
             connection.write_and_read().await?;
@@ -136,7 +154,8 @@ impl Connection {
             topics: None,
             ..Default::default()
         };
-        let ApiResponse::Metadata(response) = self.call(&all_topics.into()).await? else {
+        self.call(&all_topics.into()).await?;
+        let ApiResponse::Metadata(response) = LAST_RESPONSE.take().response else {
             return Err("the response to a Metadata request belongs to another API".into());
         };
         let mut topics = response.topics.iter();
@@ -144,12 +163,14 @@ impl Connection {
         Ok(topic.ok_or("the node does not list its topic")?.topic_id)
     }
 
-    async fn call(&mut self, request: &ApiRequest) -> Outcome<ApiResponse> {
+    /// Leaves the response in [`LAST_RESPONSE`], where it stays until this task waits again.
+    async fn call(&mut self, request: &ApiRequest) -> Outcome<()> {
         self.outbound.enqueue(request, 0)?;
         loop {
             self.write_and_read().await?;
-            if let Some((_, response)) = self.outbound.next_response()? {
-                return Ok(response);
+            let read = LAST_RESPONSE.with_borrow_mut(|last| self.outbound.read_response(last));
+            if read?.is_some() {
+                return Ok(());
             }
         }
     }
@@ -159,11 +180,17 @@ impl Connection {
             self.stream.write_all(&output).await?;
             self.outbound.recycle(output);
         }
-        self.buffer.clear();
-        if self.stream.read_buf(&mut self.buffer).await? == 0 {
+        let read = poll_fn(|cx| {
+            READ_BUFFER.with_borrow_mut(|buffer| {
+                let mut buffer = ReadBuf::new(buffer);
+                let result = ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer));
+                self.outbound.received(buffer.filled());
+                result.map(|()| buffer.filled().len()).into()
+            })
+        });
+        if read.await? == 0 {
             return Err("the node has closed the connection".into());
         }
-        self.outbound.received(&self.buffer);
         Ok(())
     }
 }
