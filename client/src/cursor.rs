@@ -3,7 +3,7 @@
 use crate::connector::Connector;
 use crate::consistency::Consistency;
 use crate::continuity::{Continuity, Skipped, Skips};
-use crate::entries::Change;
+use crate::entries::{Change, record_ttl};
 use crate::fetched_batch::FetchedBatch;
 use crate::fetcher::{FETCH_BYTES_MAX, Fetcher, LONG_POLL_MS};
 use crate::key_error::KeyError;
@@ -300,14 +300,17 @@ impl LogCursor {
         mut copy: impl FnMut(&[u8]) -> Bytes,
     ) -> Result<Vec<Change>, BatchError> {
         let prefix = std::mem::take(&mut self.key_prefix);
-        let changes = self.decode(|record| {
+        let convert = |record: &Record| {
             let key = record.key.filter(|key| key.starts_with(&prefix))?;
             Some(Change {
                 key: copy(key),
                 value: record.value.map(&mut copy),
                 offset: record.offset,
+                ttl: record_ttl(record),
+                ends_atomic_write: false,
             })
-        });
+        };
+        let changes = self.decode_batches(convert, |last| last.ends_atomic_write = true);
         self.key_prefix = prefix;
         changes
     }
@@ -316,7 +319,16 @@ impl LogCursor {
     /// position is unchanged and the batches are fetched again.
     pub(crate) fn decode<T>(
         &mut self,
+        convert: impl FnMut(&Record) -> Option<T>,
+    ) -> Result<Vec<T>, BatchError> {
+        self.decode_batches(convert, |_| {})
+    }
+
+    /// Works like [`Self::decode`], and passes the last result so far to `on_batch_end`.
+    fn decode_batches<T>(
+        &mut self,
         mut convert: impl FnMut(&Record) -> Option<T>,
+        on_batch_end: impl Fn(&mut T),
     ) -> Result<Vec<T>, BatchError> {
         let mut rest = std::mem::take(&mut self.undecoded_batches);
         let mut position = self.position();
@@ -333,6 +345,7 @@ impl LogCursor {
                 bytes += record_memory_bytes(&record);
                 decoded.extend(convert(&record));
             }
+            decoded.last_mut().map(&on_batch_end);
             position = batch.header.end_offset();
         }
         (self.undecoded_batches, self.next_fetch.from_offset) = (rest, position);

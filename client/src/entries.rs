@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorate_format::wall_clock::unix_ms;
 use quorate_format::{
     BATCH_BYTES_MAX, BatchBuilder, BatchError, BatchHeader, Decompressor, Header, NewRecord,
-    TTL_HEADER, TTL_RANGE_MS,
+    Record, TTL_HEADER, TTL_RANGE_MS, parse_ttl,
 };
 use quorate_types::Offset;
 use quorate_wire::get_key::GetKeyResponse;
@@ -123,6 +123,8 @@ pub struct Entry {
     pub value: Bytes,
     /// The offset of the record, for [`Condition::Offset`].
     pub offset: Offset,
+    /// The [TTL](Write::with_ttl) of the write. A list of only keys does not report it.
+    pub ttl: Option<Duration>,
 }
 
 impl Entry {
@@ -141,6 +143,9 @@ pub struct Lookup {
     pub entry: Option<Entry>,
     /// The offset at which to start a watch to receive all changes after this read.
     pub end: Offset,
+    /// The time after which the key expires unless it is renewed, if it has a TTL. It can live
+    /// longer, for example after a change of leader.
+    pub time_left: Option<Duration>,
 }
 
 impl Lookup {
@@ -151,8 +156,16 @@ impl Lookup {
             // A copy, so that the caller does not keep the buffer of the connection.
             value => value.as_deref().map(Bytes::copy_from_slice),
         };
+        let duration = |ms: i64| ms.try_into().ok().map(Duration::from_millis);
+        let ttl = duration(found.ttl_ms);
         Ok(Self {
-            entry: value.map(|value| Entry { key, value, offset }),
+            entry: value.map(|value| Entry {
+                key,
+                value,
+                offset,
+                ttl,
+            }),
+            time_left: duration(found.time_left_ms),
             end: found.end,
         })
     }
@@ -188,6 +201,29 @@ pub struct Change {
     pub value: Option<Bytes>,
     /// The offset of the record.
     pub offset: Offset,
+    /// The [TTL](Write::with_ttl) of a put.
+    pub ttl: Option<Duration>,
+    /// Whether this is the last change that the watch gets of an atomic write, so that the keys now
+    /// have a state that has existed. Concurrent writes of one client may count as one.
+    pub ends_atomic_write: bool,
+}
+
+impl Change {
+    /// Returns the entry that a put has made.
+    pub(crate) fn into_entry(self) -> Option<Entry> {
+        Some(Entry {
+            key: self.key,
+            value: self.value?,
+            offset: self.offset,
+            ttl: self.ttl,
+        })
+    }
+}
+
+pub(crate) fn record_ttl(record: &Record<'_>) -> Option<Duration> {
+    let mut headers = record.headers.iter();
+    let (_, value) = headers.find(|(name, _)| *name == TTL_HEADER.as_bytes())?;
+    Some(Duration::from_millis(parse_ttl(value?).ok()?.into()))
 }
 
 pub(crate) fn check_key(key: &[u8]) -> Result<(), KeyError> {

@@ -7,6 +7,7 @@ mod access;
 mod backup;
 mod batch_stream;
 mod changes;
+mod history;
 mod lock_keys;
 mod nodes;
 mod reassignment;
@@ -15,6 +16,8 @@ mod state;
 pub use crate::fetched_batch::FetchedBatch;
 pub use access::access_storage_request;
 pub use batch_stream::{BatchSource, BatchStream, BatchStreamError};
+pub use history::{KeyHistory, PastChange};
+pub use lock_keys::belongs_to_lock;
 pub use reassignment::{ReassignmentTracker, format_node_ids};
 
 use crate::TargetInfo;

@@ -64,6 +64,8 @@ impl KeyView {
                     key: key.clone(),
                     value: None,
                     offset: Offset(listing.end.0 - 1),
+                    ttl: None,
+                    ends_atomic_write: false,
                 });
             }
         }
@@ -73,21 +75,26 @@ impl KeyView {
                     key: entry.key,
                     value: Some(entry.value),
                     offset: entry.offset,
+                    ttl: entry.ttl,
+                    ends_atomic_write: false,
                 });
             }
         }
         changes.sort_by_key(|change| change.offset);
+        if let Some(last) = changes.last_mut() {
+            last.ends_atomic_write = true;
+        }
         changes
     }
 
     /// Applies the changes of a response that has led to `position`, from a node that was
     /// `replica_lag` behind the leader.
     pub(super) fn apply(&mut self, changes: &[Change], position: Offset, replica_lag: Duration) {
-        for Change { key, value, offset } in changes.iter().cloned() {
+        for change in changes {
             let entries = Arc::make_mut(&mut self.entries);
-            match value {
-                Some(value) => entries.insert(key.clone(), Entry { key, value, offset }),
-                None => entries.remove(&key),
+            match change.clone().into_entry() {
+                Some(entry) => entries.insert(change.key.clone(), entry),
+                None => entries.remove(&change.key),
             };
         }
         self.position = position;

@@ -10,7 +10,7 @@
 
 use super::Client;
 use crate::cursor::LogCursor;
-use crate::entries::{Change, Entry, Listing};
+use crate::entries::{Change, Listing};
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
 use crate::replicas;
@@ -102,7 +102,7 @@ impl<'a> Page<'a> {
             return;
         }
         if self.options.is_keys_only {
-            change.value = change.value.map(|_| Bytes::new());
+            (change.value, change.ttl) = (change.value.map(|_| Bytes::new()), None);
         }
         self.changes.push(change);
     }
@@ -249,12 +249,8 @@ impl Client {
             page.merge();
             let has_more = page.changes.len() > limit;
             if has_more || page.end_key.is_none() {
-                let entries = page.changes.into_iter().take(limit).map(|change| Entry {
-                    key: change.key,
-                    value: change.value.expect("a merge drops the tombstones"),
-                    offset: change.offset,
-                });
-                let entries = entries.collect();
+                let changes = page.changes.into_iter().take(limit);
+                let entries = changes.filter_map(Change::into_entry).collect();
                 let listing = Listing {
                     entries,
                     end,
@@ -328,6 +324,8 @@ mod tests {
                 key: (*key).into(),
                 value: value.map(Bytes::from),
                 offset: Offset(0),
+                ttl: None,
+                ends_atomic_write: true,
             });
         }
         page.merge();
@@ -352,6 +350,8 @@ mod tests {
                 .collect(),
             value: None,
             offset: Offset(offset),
+            ttl: None,
+            ends_atomic_write: true,
         };
         let mut sorted = Vec::from_iter((0..2000).map(&mut change));
         let mut expected = sorted.clone();

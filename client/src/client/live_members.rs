@@ -16,7 +16,7 @@
 
 use super::Client;
 use super::follow::FollowedKeys;
-use crate::entries::{Change, Entry};
+use crate::entries::{Change, Condition, Entry};
 use crate::fetcher::LONG_POLL_MS;
 use crate::key_error::KeyError;
 use crate::lock::{
@@ -53,6 +53,15 @@ pub struct Member {
     pub value: Bytes,
     /// The offset of the registration, which rises whenever the id is registered again.
     pub token: Offset,
+    lock_key: Bytes,
+}
+
+impl Member {
+    /// Returns a condition that holds only while the process stays registered with this token.
+    #[must_use]
+    pub fn fence(&self) -> Condition {
+        Condition::Other(self.lock_key.clone(), self.token)
+    }
 }
 
 type MembersResult = Result<Vec<Member>, KeyError>;
@@ -317,7 +326,12 @@ impl MemberTracker {
     fn set_member(&mut self, name: &Bytes, owner: Option<(Bytes, Offset)>) {
         let old = self.members.remove(name).map(|(member, _)| member);
         let id = name.slice(self.prefix_length..);
-        let new = owner.map(|(value, token)| Member { id, value, token });
+        let new = owner.map(|(value, token)| Member {
+            id,
+            value,
+            token,
+            lock_key: [name, LOCK_SUFFIX].concat().into(),
+        });
         self.has_changed |= old != new;
         if let Some(member) = new {
             let heartbeat = self.entry(name, HEARTBEAT_SUFFIX);

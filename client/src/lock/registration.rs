@@ -9,7 +9,7 @@ use super::Locks;
 use super::cleanup::Phase;
 use super::held::Lock;
 use super::keys::{LOCK_SUFFIX, LockKeys, TTL_RANGE};
-use crate::entries::{Listing, Write};
+use crate::entries::{Condition, Listing, Write};
 use crate::key_error::KeyError;
 use crate::retry::{BACKOFF_MAX, jittered};
 use crate::task::Task;
@@ -63,6 +63,14 @@ impl Registration {
     pub fn is_live(&self) -> bool {
         let lock = self.lock.borrow();
         lock.as_ref().is_some_and(|lock| lock.is_held())
+    }
+
+    /// Returns a condition that holds only while this process stays registered as it is now, or
+    /// `None` while it registers again. Ask anew for each write, because the condition changes with
+    /// the [token](crate::Member::token).
+    #[must_use]
+    pub fn fence(&self) -> Option<Condition> {
+        self.lock.borrow().as_deref().map(Lock::fence)
     }
 }
 

@@ -109,11 +109,6 @@ impl BatchStream {
         }
     }
 
-    /// Limits each response to `bytes` or one batch, for a caller that seeks often.
-    pub fn limit_responses(&mut self, bytes: i32) {
-        self.next_fetch.max_bytes = bytes;
-    }
-
     /// Makes the stream fail rather than skip compacted records.
     pub fn refuse_skips(&mut self) {
         self.continuity.skips = Skips::Refused;

@@ -12,19 +12,14 @@ use super::connect::{client_options, connect, run_client_command};
 use super::error::{CliError, Failure};
 use super::output::{escape_control_chars, ignore_broken_pipe};
 use super::shell_word;
-use quorate_client::internal::{BatchSource, BatchStream};
 use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError};
-use quorate_format::{BatchRecordFilter, TTL_HEADER};
 use quorate_raft::Offset;
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io::{Write as _, stderr};
 use std::os::unix::ffi::OsStrExt;
-
-/// The size of a response with the source's records. More would be wasted between distant keys.
-const RESPONSE_BYTES_MAX: i32 = 16 << 10;
 
 pub(super) fn run(args: &CopyKeysArgs) -> Result<(), Failure> {
     let BootstrapAddresses(bootstrap) = &args.quorum.bootstrap_servers()?;
@@ -180,7 +175,10 @@ async fn copy_keys(
     if first_put.is_none() && !copies.is_empty() {
         remove_outdated_keys(source, target, prefix, listed_end, &mut copies).await?;
     }
-    remove_expiring_keys(source, &mut copies).await?;
+    // Nobody would renew such a copy, and without its TTL it would stay for ever.
+    for copy in copies.extract_if(.., |copy| copy.entry.ttl.is_some()) {
+        print_note(&copy.entry.key, "has a TTL, so it is not copied")?;
+    }
     let state = match args.undo_puts {
         Some(_) => "were last written by those puts",
         None => "are absent",
@@ -245,45 +243,6 @@ async fn remove_outdated_keys(
                 print_note(&copy.entry.key, &note)?;
             }
             None => copies.push(copy),
-        }
-    }
-    Ok(())
-}
-
-/// Removes the keys with a TTL from `copies`. Nobody would renew such a copy, and without its TTL
-/// it would stay for ever. A listing has no headers, so this reads the batches that have the keys.
-async fn remove_expiring_keys(
-    source: &mut Client,
-    copies: &mut Vec<KeyCopy>,
-) -> Result<(), CliError> {
-    let mut offsets = BTreeSet::from_iter(copies.iter().map(|copy| copy.entry.offset));
-    let (mut expiring, mut filter) = (BTreeSet::new(), BatchRecordFilter::default());
-    let mut stream = BatchStream::new(Offset(0), BatchSource::Leader);
-    stream.limit_responses(RESPONSE_BYTES_MAX);
-    while let Some(&next) = offsets.range(stream.position()..).next() {
-        stream.seek(next);
-        stream.fetch_before(source, next + 1).await?;
-        while let Some(batch) = stream.next_batch()? {
-            let offset = batch.header.base_offset;
-            let visited = filter.for_each_record(&batch.header, &batch.bytes, |record| {
-                let has_ttl = record
-                    .headers()
-                    .any(|(name, _)| name == TTL_HEADER.as_bytes());
-                if offsets.remove(&record.offset) && has_ttl {
-                    expiring.insert(record.offset);
-                }
-            });
-            visited.map_err(|source| CliError::Batch { offset, source })?;
-        }
-    }
-    for copy in std::mem::take(copies) {
-        let Entry { key, offset, .. } = &copy.entry;
-        if expiring.contains(offset) {
-            print_note(key, "has a TTL, so it is not copied")?;
-        } else if offsets.contains(offset) {
-            print_note(key, "has just changed in the source, so it is not copied")?;
-        } else {
-            copies.push(copy);
         }
     }
     Ok(())

@@ -16,6 +16,7 @@ use serde_json::json;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Read};
 use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 
 pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
     let input = match command {
@@ -101,19 +102,17 @@ async fn execute(
             let shown = found.entry.as_ref().map_or(
                 EntryOutput {
                     key,
-                    value: None,
-                    omits_value: false,
-                    offset: None,
-                    log_end_offset: None,
+                    ..EntryOutput::default()
                 },
                 EntryOutput::from_entry,
             );
             match shown.value {
                 _ if printer.is_json_output => printer.out.write_json(&EntryOutput {
+                    time_left: found.time_left,
                     log_end_offset: Some(found.end),
                     ..shown
                 })?,
-                Some(value) => printer.out.write_value(value)?,
+                Some(value) => printer.print_value(value, found.time_left)?,
                 None => {}
             }
             found
@@ -180,9 +179,9 @@ async fn print_watch_events(mut watch: Watch, printer: &mut Printer) -> Result<(
             printer.print_record(&EntryOutput {
                 key: &change.key,
                 value: change.value.as_deref(),
-                omits_value: false,
                 offset: Some(change.offset),
-                log_end_offset: None,
+                ttl: change.ttl,
+                ..EntryOutput::default()
             })?;
         }
         printer.out.flush()?;
@@ -218,6 +217,16 @@ impl Printer {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Prints `value`, and tells a person at a terminal when it expires.
+    fn print_value(&mut self, value: &[u8], time_left: Option<Duration>) -> io::Result<()> {
+        self.out.write_value(value)?;
+        if let Some(left) = time_left.filter(|_| io::stdout().is_terminal()) {
+            self.out.flush()?;
+            logging::say(&format!("expires in {:.1} s\n", left.as_secs_f64()));
+        }
+        Ok(())
     }
 
     fn print_listing(
@@ -265,12 +274,14 @@ impl Printer {
     }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct EntryOutput<'a> {
     key: &'a [u8],
     value: Option<&'a [u8]>,
     omits_value: bool,
     offset: Option<Offset>,
+    ttl: Option<Duration>,
+    time_left: Option<Duration>,
     log_end_offset: Option<Offset>,
 }
 
@@ -279,9 +290,9 @@ impl<'a> EntryOutput<'a> {
         Self {
             key: &entry.key,
             value: Some(&entry.value),
-            omits_value: false,
             offset: Some(entry.offset),
-            log_end_offset: None,
+            ttl: entry.ttl,
+            ..Self::default()
         }
     }
 }
@@ -294,6 +305,11 @@ impl Serialize for EntryOutput<'_> {
             serialize_bytes(&mut map, "value", self.value)?;
         }
         map.serialize_entry("offset", &self.offset.map(|offset| offset.0))?;
+        for (name, time) in [("ttl_ms", self.ttl), ("time_left_ms", self.time_left)] {
+            if let Some(time) = time {
+                map.serialize_entry(name, &time.as_millis())?;
+            }
+        }
         if let Some(end) = self.log_end_offset {
             map.serialize_entry("end", &end.0)?;
         }

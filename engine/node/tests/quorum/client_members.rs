@@ -7,7 +7,7 @@ use crate::common::keys::{client_of, set_policy, with_conditions};
 use crate::common::{
     FailureDetection, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter, s, voter,
 };
-use quorate_client::{Client, Member, Registration, Write};
+use quorate_client::{Client, KeyError, Member, Registration, Write};
 use quorate_testbed::Voters;
 use std::io::{self, Read, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -111,6 +111,29 @@ impl Drop for Worker {
 
 async fn register(client: &Client, id: impl ToString) -> TestResult<Registration> {
     Ok(client.register("workers/", id.to_string(), "", TTL).await?)
+}
+
+#[tokio::test]
+async fn fence_of_a_registration_holds_until_the_process_leaves() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let registration = client.register("workers/", "a", "", s(600)).await?;
+    let mut members = client.follow_members("workers/");
+    let fence = members.next().await?[0].fence();
+    assert_eq!(registration.fence().as_ref(), Some(&fence));
+    let mut watch = client.watch("jobs/", None).await?.into_stream();
+    let writes = ["jobs/1", "jobs/2", "other"].map(|key| Write::put(key, ""));
+    let writes = writes.map(|write| write.only_if(fence.clone()));
+    client.write(&writes).await?;
+    client.write(&writes).await?;
+    for is_last in [false, true, false, true] {
+        assert_eq!(watch.next().await.unwrap()?.ends_atomic_write, is_last);
+    }
+    drop(registration);
+    wait_for_members(&mut members, &[]).await?;
+    let refused = client.write(&writes).await;
+    assert!(matches!(refused, Err(KeyError::ConditionFailed(_))));
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -317,9 +317,14 @@ fn respond_with_value(
         }
         Some(bytes) => {
             room.take(bytes);
+            let offset = state.latest_record_offset.expect("the key has a value");
+            let expiry = cx.replica.ttl_and_time_left_ms(cx.now.instant, offset);
+            let (ttl_ms, time_left_ms) = expiry.unzip();
             GetKeyResponse {
                 value,
                 is_batch,
+                ttl_ms: ttl_ms.map_or(-1, u64::cast_signed),
+                time_left_ms: time_left_ms.map_or(-1, u64::cast_signed),
                 ..response_without_value(cx.replica, state)
             }
         }

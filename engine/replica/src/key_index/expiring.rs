@@ -211,6 +211,10 @@ impl ExpiringValues {
         self.live.contains_key(&offset) || self.replaced.contains_key(&offset)
     }
 
+    pub(crate) fn ttl_ms(&self, offset: Offset) -> Option<u64> {
+        Some(self.live.get(&offset)?.ttl_ms.into())
+    }
+
     /// Returns the TTL of the live value at `offset` and the part of it that is left at `clock_ms`,
     /// if the value has a deadline.
     pub(crate) fn ttl_and_time_left_ms(&self, offset: Offset, clock_ms: u64) -> Option<(u64, u64)> {

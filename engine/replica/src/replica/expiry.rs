@@ -209,4 +209,22 @@ impl Replica {
             index.expiring.contains(offset) || Some(index.hiding_changes_end_offset()) > committed;
         if may_have_ttl { 0 } else { commit_age_ms }
     }
+
+    /// Returns the TTL of the live value at `offset` and its time left, if it expires.
+    pub(crate) fn ttl_and_time_left_ms(
+        &mut self,
+        now: Instant,
+        offset: Offset,
+    ) -> Option<(u64, u64)> {
+        let index = self.derived.key_indexer.index.as_ref()?;
+        let ttl_ms = index.expiring.ttl_ms(offset)?;
+        self.expiry_start().filter(|start| offset >= *start)?;
+        let running = self.expiry_clock_ms(now).and_then(|clock_ms| {
+            (self.checked_key_index().expiring).ttl_and_time_left_ms(offset, clock_ms)
+        });
+        Some((
+            ttl_ms,
+            running.map_or(ttl_ms, |(_, left_ms)| left_ms.min(ttl_ms)),
+        ))
+    }
 }

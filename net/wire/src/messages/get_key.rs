@@ -40,5 +40,9 @@ message! {
         /// The offset from which a consumer that starts now must see every tombstone. Earlier
         /// tombstones do not matter, because the values that they deleted are no longer served.
         tombstones_from: Offset [0 +];
+        /// The key's TTL in milliseconds, or -1 if it does not expire.
+        ttl_ms: i64 [0 +] [tag 0] [default -1];
+        /// The part of that TTL that is left, or -1.
+        time_left_ms: i64 [0 +] [tag 1] [default -1];
     }
 }
