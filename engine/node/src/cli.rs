@@ -5,7 +5,7 @@
 //!
 //! Results go to standard output and logs to standard error. A failed command exits with a nonzero
 //! code (see [`CliError::exit_code`]) and prints exactly one line that starts with `quorate: ` to
-//! standard error.
+//! standard error. Only `quorate lock` passes on the code of its command without such a line.
 
 mod advice;
 mod append;
@@ -20,8 +20,11 @@ mod copy_state;
 mod describe;
 mod error;
 mod group;
+mod history;
+mod import;
 mod interruption;
 mod keys;
+mod lock;
 mod log;
 mod manual;
 mod node;
@@ -84,7 +87,9 @@ fn report_outcome(outcome: Result<(), Failure>) -> ExitCode {
         Err(Failure::Known(error)) if error.is_broken_pipe() => ExitCode::SUCCESS,
         Err(failure) => {
             let (code, message) = failure.code_and_message();
-            print_error(&message);
+            if !matches!(failure, Failure::Exit(_)) {
+                print_error(&message);
+            }
             ExitCode::from(code)
         }
     }
@@ -117,6 +122,12 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
         Command::Recover(args) => return recover::run(&args),
         Command::Key(command) => return keys::run(&command),
+        Command::History(args) => return history::run(&args),
+        Command::Import(args) => return import::run(&args),
+        Command::Lock(args) => return lock::run(&args),
+        Command::LockedProcess { parent, command } => {
+            return Err(lock::execute(parent, &command));
+        }
         Command::Append(args) => return append::run(args),
         Command::Tail(args) => tail::run(args),
         Command::Checkpoint(args) => checkpoint::run(args),

@@ -28,15 +28,28 @@ impl Meter {
 
     /// Prints the progress if the work is complete or a second has passed since the last line.
     pub fn tell(&mut self, bytes: u64, bytes_total: u64) {
+        self.print_if_due(bytes >= bytes_total, |meter| {
+            progress_line(meter.action_label, bytes, bytes_total, meter.elapsed_ms())
+        });
+    }
+
+    /// Works like [`Self::tell`] for a scan whose size is known only in offsets. A scan that takes
+    /// less than a second prints nothing.
+    pub fn tell_offsets(&mut self, offsets: u64, total: u64) {
+        let percent = (u128::from(offsets) * 100).checked_div(total.into());
+        self.print_if_due(false, |meter| {
+            let (done, percent) = (meter.action_label, percent.unwrap_or(100));
+            format!("{done} {offsets} of {total} offsets ({percent} %)")
+        });
+    }
+
+    fn print_if_due(&mut self, is_complete: bool, line: impl FnOnce(&Self) -> String) {
         let now = Instant::now();
-        let is_due = (now - self.last_printed_at).as_secs() >= 1 || bytes >= bytes_total;
-        if !self.is_enabled || !is_due {
-            return;
+        if self.is_enabled && (is_complete || (now - self.last_printed_at).as_secs() >= 1) {
+            self.last_printed_at = now;
+            // Standard error may be closed.
+            let _ = writeln!(io::stderr(), "{}", line(self));
         }
-        self.last_printed_at = now;
-        let line = progress_line(self.action_label, bytes, bytes_total, self.elapsed_ms());
-        // Standard error may be closed.
-        let _ = writeln!(io::stderr(), "{line}");
     }
 
     /// Returns the time since the reporter was created.

@@ -5,6 +5,7 @@ mod group;
 mod keys;
 mod quorum_address;
 mod recover;
+mod scripts;
 mod secret;
 mod security;
 mod start;
@@ -16,6 +17,7 @@ pub(super) use keys::KeyCommand;
 use quorum_address::parse_addresses;
 pub(super) use quorum_address::{Access, Bootstrap, BootstrapAddresses, Credentials, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
+pub(super) use scripts::{HistoryArgs, ImportArgs, LockArgs};
 pub(super) use secret::SecretCommand;
 pub(super) use security::{
     AclCommand, AddUserArgs, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
@@ -111,6 +113,21 @@ pub(super) enum Command {
     Recover(RecoverArgs),
     #[command(flatten)]
     Key(KeyCommand),
+    /// Print the changes of a key that the log still has
+    History(HistoryArgs),
+    /// Store the keys that `quorate list --json` has printed, and print their number
+    Import(ImportArgs),
+    /// Run a command while holding a lock
+    Lock(LockArgs),
+    /// The process that `lock` starts, and that becomes its command
+    #[command(hide = true)]
+    LockedProcess {
+        /// Process id of `quorate lock`
+        parent: i32,
+        /// The program and its arguments
+        #[arg(last = true, required = true)]
+        command: Vec<std::ffi::OsString>,
+    },
     /// Append each line of standard input as one record
     Append(AppendArgs),
     /// Print committed records
@@ -190,6 +207,9 @@ impl Command {
                 QuorumCommand::Policy(args) => &args.bootstrap.quorum.access,
             }),
             Self::Key(command) => Some(&command.common_args().quorum.access),
+            Self::History(args) => Some(&args.shared.quorum.access),
+            Self::Import(args) => Some(&args.quorum.access),
+            Self::Lock(args) => Some(&args.quorum.access),
             Self::Append(args) => Some(&args.quorum.access),
             Self::Tail(args) => Some(&args.quorum.access),
             Self::Checkpoint(args) => Some(&args.quorum.access),

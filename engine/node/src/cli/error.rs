@@ -299,6 +299,16 @@ pub(super) enum Failure {
     LacksUsers(String),
     /// An archive has the newest state, but has lost earlier moments.
     LostMoments(String),
+    /// Only some of the command's writes are stored.
+    Incomplete(String),
+    /// The lock with this name was not acquired in time.
+    LockTaken(String),
+    /// The lock with this name was lost while its command ran.
+    LockLost(String),
+    /// The program with this name could not be started.
+    NotExecuted(String, io::Error),
+    /// A command that ran under a lock, or a signal, has decided the exit code.
+    Exit(i32),
 }
 
 impl Failure {
@@ -325,6 +335,25 @@ impl Failure {
             Self::Key(error @ KeyError::ListAgain(_)) => (7, error.to_string()),
             Self::LacksUsers(reason) => (8, reason.clone()),
             Self::LostMoments(reason) => (9, reason.clone()),
+            Self::Incomplete(reason) => (6, reason.clone()),
+            Self::LockTaken(name) => (
+                4,
+                format!("the lock {name} was not free in time, so the command has not run"),
+            ),
+            Self::LockLost(name) => (
+                10,
+                format!(
+                    "the lock {name} may have been lost, because no heartbeat was committed in \
+                     time, so the command was ended. Check the quorum, or raise --ttl"
+                ),
+            ),
+            // These are the codes of a shell.
+            Self::NotExecuted(name, error) => {
+                let is_missing = error.kind() == io::ErrorKind::NotFound;
+                let code = if is_missing { 127 } else { 126 };
+                (code, format!("cannot run {name}: {error}"))
+            }
+            Self::Exit(code) => (*code as u8, format!("the command has exited with {code}")),
             Self::Key(error) => (1, error.to_string()),
         }
     }

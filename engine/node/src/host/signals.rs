@@ -14,12 +14,13 @@
 use crate::logging;
 use quorate_runtime::process::Controls;
 pub use quorate_runtime::process::StopRequest;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
+use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::Signals;
 use signal_hook::{flag, low_level};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::{io, thread};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// Makes writes beyond the file size limit (`RLIMIT_FSIZE`) return an error, instead of killing the
 /// process with SIGXFSZ.
@@ -181,6 +182,21 @@ pub fn defer_stop_signals(
     let run = move || signals.forever().next().map(on_signal);
     thread::Builder::new().name("signals".into()).spawn(run)?;
     Ok(())
+}
+
+/// Passes SIGCHLD and the signals that would end this process to the result. A signal that the
+/// parent has ignored stays ignored.
+///
+/// # Errors
+/// Fails if the signal handlers cannot be registered.
+pub fn receive_stops_and_child_exits() -> io::Result<UnboundedReceiver<i32>> {
+    let stops = [SIGHUP, SIGTERM, SIGINT, SIGQUIT].into_iter();
+    let mut signals = Signals::new(stops.filter(|it| !is_ignored(*it)).chain([SIGCHLD]))?;
+    USES_DEFAULT_STOP_HANDLER.store(false, Ordering::SeqCst);
+    let (sender, receiver) = unbounded_channel();
+    let run = move || signals.forever().try_for_each(|signal| sender.send(signal));
+    thread::Builder::new().name("signals".into()).spawn(run)?;
+    Ok(receiver)
 }
 
 /// Returns the exit code that a shell reports for a process killed by `signal`.

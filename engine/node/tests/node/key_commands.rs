@@ -88,3 +88,98 @@ fn key_commands_preserve_raw_bytes_and_use_distinct_exit_codes() -> TestResult {
     }
     Ok(())
 }
+
+/// Runs `script` in a new directory, against a new quorum, and returns its output.
+fn run_script(script: &str) -> TestResult<String> {
+    let dir = scratch_dir();
+    let dev = Dev::start(dir.path(), 1, |_| {})?;
+    let work = scratch_dir();
+    let mut command = Command::new("bash");
+    command.args([
+        "-c",
+        &format!(r#"q() {{ "$0" "$@"; echo "[$?]"; }}; {script}"#),
+        QUORATE,
+    ]);
+    command.env("QUORATE_BOOTSTRAP_SERVER", &dev.voters[0].address);
+    command.current_dir(work.path());
+    let finished = run(command, "", WAIT_TIMEOUT);
+    eprintln!("{}", finished.stderr);
+    Ok(finished.stdout)
+}
+
+#[test]
+fn export_keeps_bytes_and_ttls_but_no_locks_and_history_has_only_its_key() -> TestResult {
+    let script = r#"
+{
+  "$0" put a/ '' && "$0" put a/ttl old && "$0" put a/ttl x --ttl 1h && "$0" put a/ttl2 y
+  printf '\377' | "$0" put $'a/\377'
+  "$0" lock a/job -- "$0" list a/ --json > export.json
+  "$0" delete --prefix a/
+} > /dev/null
+grep -c a/job/heartbeat export.json
+q import < export.json
+"$0" list a/ --json | sed -E 's/,"(offset|end)":[0-9]+//g'
+"$0" get a/ttl --json | grep -cE '"ttl_ms":3600000,"time_left_ms":3[456][0-9]{5},'
+"$0" history a/ttl | cut -d' ' -f3-
+"$0" history a/ttl --json | grep -c '"timestamp":.*"ttl_ms":3600000'
+q history a/t
+"$0" list --keys-only --json | q import
+q import missing.json
+"#;
+    let expected = r#"1
+4
+[0]
+{"entries":[{"key":"a/","value":""},{"key":"a/ttl","value":"x","ttl_ms":3600000},\
+{"key":"a/ttl2","value":"y"},{"key_hex":"612fff","value_hex":"ff"}]}
+1
+= old
+= x
+deleted
+= x
+2
+[5]
+[1]
+[1]
+"#;
+    assert_eq!(run_script(script)?, expected.replace("\\\n", ""));
+    Ok(())
+}
+
+#[test]
+fn locked_command_has_the_lock_alone_and_never_outlives_it() -> TestResult {
+    let script = r#"
+await() { until eval "$1"; do sleep 0.02; done; }
+is_gone() { ! grep -qs '^State:.[^Z]' "/proc/$(cat "$1")/status"; }
+export Q=$0
+echo input | q lock job -- sh -c 'cat; exit 3'
+q lock job -- no-such-program
+q lock job -- sh -c 'kill -9 $$'
+q lock job -- sh -c '$Q put done 1 --if-other "$QUORATE_LOCK_FENCE" > /dev/null'
+q lock job -- sh -c 'setsid sleep 600 & echo $! > left'; kill "$(cat left)" && echo stayed
+
+echo "a signal reaches the command, and ends a waiter"
+"$0" lock job --ttl 1m -- sh -c 'trap "exit 7" TERM; touch held; while :; do sleep 1; done' &
+holder=$!; await '[ -e held ]'
+q lock job --no-wait -- echo never
+q lock job --timeout 200ms -- echo never
+"$0" lock job --owner waiter -- echo never & waiter=$!
+await '"$0" list job/ | grep -q waiter'
+kill $waiter; wait $waiter; echo "[$?]"
+kill $holder; wait $holder; echo "[$?]"
+
+echo "a lost lock ends a grandchild that ignores SIGTERM"
+"$0" lock job -- sh -c 'trap "" TERM; sleep 600 & echo $! > new; mv new stubborn; wait' &
+holder=$!; await '[ -e stubborn ]'
+"$0" delete job/lock > /dev/null; wait $holder; echo "[$?]"; is_gone stubborn && echo ended
+
+echo "the command dies with its holder"
+"$0" lock other -- sh -c 'echo $$ > new; mv new orphan; exec sleep 600' &
+await '[ -e orphan ]'; kill -9 $!; await 'is_gone orphan'
+"#;
+    let expected = "input\n[3]\n[127]\n[137]\n[0]\n[0]\nstayed\n\
+        a signal reaches the command, and ends a waiter\n[4]\n[4]\n[143]\n[7]\n\
+        a lost lock ends a grandchild that ignores SIGTERM\n[10]\nended\n\
+        the command dies with its holder\n";
+    assert_eq!(run_script(script)?, expected);
+    Ok(())
+}

@@ -46,6 +46,8 @@ const RUN: &[(&str, &str)] = &[
     ("README.md", "Quick start"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
+    ("docs/keys.md", "Export and import"),
+    ("docs/keys.md", "Run a command under a lock"),
     ("docs/expiry.md", "Give a key a time to live"),
     ("docs/expiry.md", "Switch expiry on"),
     // tests/host/secured_examples.rs runs these two.
@@ -142,6 +144,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "docs/benchmarks.md",
         "Other systems on one machine",
         "needs other systems: bench/tests/long/rivals.rs runs it with Quorate alone",
+    ),
+    (
+        "docs/benchmarks.md",
+        "Single calls",
+        "needs quorate-bench: bench/tests/long/calls.rs runs it",
     ),
     (
         "docs/benchmarks.md",

@@ -51,13 +51,16 @@ fn documented_key_commands_work() -> TestResult {
         .map(|section| blocks("docs/keys.md", section).remove(0).code);
     let expiry = ["Switch expiry on", "Give a key a time to live"]
         .map(|section| blocks("docs/expiry.md", section).remove(0).code);
-    let code = with_true_offset(&commands) + &switch + &expiry.concat() + "quorate get maintenance";
+    let scripts = ["Export and import", "Run a command under a lock"]
+        .map(|section| blocks("docs/keys.md", section).remove(0).code);
+    let code = with_true_offset(&commands) + &switch + &expiry.concat() + &scripts.concat();
+    let code = code + "quorate get maintenance; quorate get backup/state";
     let printed = on_new_dev(&code, 1)?;
     for part in [
         r#"{"entries":[{"key":"color","value":"green","offset":"#,
         "conditions=on",
         "expiry=on",
-        "node-2",
+        "node-2done",
     ] {
         assert!(printed.contains(part), "{printed}");
     }
