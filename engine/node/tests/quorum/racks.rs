@@ -107,14 +107,17 @@ impl Consumer {
         response.preferred_read_replica
     }
 
-    /// Fetches until the node responds without an error, and asserts that it sends records.
+    /// Fetches until the node sends records, and asserts that it does not redirect the consumer. A
+    /// replica learns of a commit a little after its writer does.
     #[track_caller]
     fn assert_served(&mut self) {
-        let response = wait_for("a response without an error", || {
-            Some(self.fetch(0)).filter(|response| response.error_code.is_none())
+        let response = wait_for("records or a redirect", || {
+            let response = self.fetch(0);
+            let has_answer = response.records.iter().any(|part| !part.is_empty())
+                || response.preferred_read_replica >= 0;
+            (response.error_code.is_none() && has_answer).then_some(response)
         });
         assert_eq!(response.preferred_read_replica, -1, "{:?}", self.rack);
-        assert!(response.records.iter().any(|part| !part.is_empty()));
     }
 }
 
