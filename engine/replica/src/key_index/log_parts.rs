@@ -7,8 +7,8 @@
 //! receives a value that was already dead when the list began, so it needs no earlier tombstone.
 //!
 //! A new part also has a byte for each value that tells which stem of the summary covers its key,
-//! so a list reads only the matching values. These *stem ranks* are optional. The saved index lacks
-//! them, and a part gives them up before its summary is coarsened or merged.
+//! so a list reads only the matching values. These *stem ranks* are optional. A part gives them up
+//! before its summary is coarsened or merged.
 //!
 //! A summary may cover more keys than its part has, so neither a truncation nor an overwrite has to
 //! change it. Memory is bounded by the number of live keys instead of the length of the log. Above

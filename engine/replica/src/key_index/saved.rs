@@ -6,15 +6,16 @@
 //! therefore lacks more keys, but a replay of the log from the replay offset restores all of them.
 //! That requires the log up to the last change during the save, so the file is tied to that end.
 //!
-//! The parts are saved first, and without their offsets. A key that has not changed when its shard
-//! is encoded was also live earlier, so a saved part covers it. The TTLs are saved last, so each of
-//! them belongs to a saved key.
+//! The parts are saved first, and only the keys say which of their values are live. A key that has
+//! not changed when its shard is encoded was also live earlier, so a saved part covers it. The TTLs
+//! are saved last, so each of them belongs to a saved key.
 //!
 //! | first byte of a chunk | repeated entries |
 //! |---|---|
-//! | 1 | a part: its first offset (8), its average record size (8) and its summary |
+//! | 1 | a part, as in release 0.8.0: its first offset (8), average record size (8) and summary |
 //! | 2 | a key: its hash (16) and the offset of its value (8) |
 //! | 3 | a value with a TTL: its offset (8), its TTL (4), the length of its key (2) and the key |
+//! | 4 | such a part, a count (2), and for each value its distance (2) and its stem rank (1) |
 
 use super::KeyIndex;
 use super::expiring::ExpiringValue;
@@ -23,12 +24,13 @@ use super::log_parts::LogPart;
 use bytes::{Buf, BufMut};
 use quorate_raft::Offset;
 
-const PARTS_CHUNK: u8 = 1;
+const PARTS_WITHOUT_RANKS_CHUNK: u8 = 1;
 const KEYS_CHUNK: u8 = 2;
 const TTLS_CHUNK: u8 = 3;
+const PARTS_CHUNK: u8 = 4;
 
 /// The usual size of a saved index for each key, with its share of the summaries.
-const SAVED_BYTES_PER_KEY: u64 = 36;
+const SAVED_BYTES_PER_KEY: u64 = 39;
 
 impl KeyIndex {
     /// Estimates the size of the saved index.
@@ -87,6 +89,15 @@ impl IndexEncoder {
             chunk.put_i64(start.max(from).0);
             chunk.put_u64(part.record_bytes);
             part.key_summary.write_to(&mut chunk);
+            let ranks = part.live_offsets.iter().zip(&part.stem_ranks);
+            let ranks = Vec::from_iter(ranks.filter_map(|(offset, rank)| {
+                Some((u16::try_from(offset.0 - start.max(from).0).ok()?, *rank))
+            }));
+            chunk.put_u16(u16::try_from(ranks.len()).expect("a part with ranks is small"));
+            for (distance, rank) in ranks {
+                chunk.put_u16(distance);
+                chunk.put_u8(rank);
+            }
         }
         chunk
     }
@@ -152,7 +163,10 @@ impl IndexDecoder {
         let kind = chunk.try_get_u8().ok()?;
         while !chunk.is_empty() {
             match kind {
-                PARTS_CHUNK => self.add_part(&mut chunk)?,
+                PARTS_WITHOUT_RANKS_CHUNK => self.add_part(&mut chunk)?,
+                PARTS_CHUNK => self
+                    .add_part(&mut chunk)
+                    .and_then(|()| self.add_ranks(&mut chunk))?,
                 KEYS_CHUNK => self.add_key(&mut chunk)?,
                 TTLS_CHUNK => self.add_ttl(&mut chunk)?,
                 _ => return None,
@@ -171,6 +185,17 @@ impl IndexDecoder {
         };
         let is_next = self.parts.last().is_none_or(|(last, _)| *last < start);
         is_next.then(|| self.parts.push((start, part)))
+    }
+
+    /// Gives the last part the ranks of the values that were live when it was saved.
+    fn add_ranks(&mut self, input: &mut &[u8]) -> Option<()> {
+        let (start, part) = self.parts.last_mut()?;
+        for _ in 0..input.try_get_u16().ok()? {
+            let offset = start.0.checked_add(input.try_get_u16().ok()?.into())?;
+            part.live_offsets.push(Offset(offset));
+            part.stem_ranks.push(input.try_get_u8().ok()?);
+        }
+        Some(())
     }
 
     fn add_key(&mut self, input: &mut &[u8]) -> Option<()> {
@@ -201,6 +226,11 @@ impl IndexDecoder {
                 unassigned.split_at(unassigned.partition_point(|offset| *offset < start));
             unassigned = earlier;
             if !own.is_empty() {
+                let rank =
+                    |offset| Some(part.stem_ranks[part.live_offsets.binary_search(offset).ok()?]);
+                let ranks: Option<Vec<u8>> = own.iter().map(rank).collect();
+                part.stem_ranks = ranks.unwrap_or_default();
+                part.stem_ranks.shrink_to_fit();
                 part.live_offsets = own.to_vec();
                 self.index.log_part_index.add_saved_part(start, part);
             }

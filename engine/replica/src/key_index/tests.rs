@@ -265,6 +265,23 @@ fn page_of_keys_that_were_written_in_order_reads_only_that_page() {
 }
 
 #[test]
+fn loaded_index_does_not_read_a_part_for_a_value_that_was_overwritten() {
+    let mut log = IndexedLog::new();
+    for number in 0..5_000 {
+        log.write(format!("key/{number:05}"), true);
+        log.write("key/z", true);
+    }
+    log.commit();
+    let mut encoder = IndexEncoder::new(&mut log.index);
+    let mut decoder = IndexDecoder::new(encoder.replay_offset(), encoder.replay_offset());
+    while let Some(chunk) = encoder.next_chunk(&log.index, 300) {
+        decoder.add_chunk(&chunk).unwrap();
+    }
+    log.index = decoder.finish().unwrap();
+    assert_eq!(log.offsets_read(b"key/z", 1024), [9_999]);
+}
+
+#[test]
 fn page_misses_no_live_key_even_if_the_summaries_are_coarse() {
     let mut random = Rng::with_seed(1);
     for budget_bytes in [5_000, 1 << 20] {
