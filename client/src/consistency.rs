@@ -71,6 +71,7 @@ mod tests {
                 ..CommittedEnd::default()
             }),
             has_uncommitted_skips: false,
+            has_omitted_keys: false,
             node: Address {
                 host: "node".to_owned(),
                 port: 1,

@@ -40,6 +40,8 @@ pub(crate) struct LogCursor {
     scanned_end_offset: Offset,
     /// Whether the last response may lack overwritten values.
     is_compacted: bool,
+    /// Whether any response has left out the keys above those that fill a page.
+    pub(crate) has_omitted_keys: bool,
     pub(crate) continuity: Continuity,
     /// Whether the cursor has finished a list, and keeps that copy of the keys current.
     continues_list: bool,
@@ -67,6 +69,7 @@ impl LogCursor {
             undecoded_batches: Bytes::new(),
             scanned_end_offset: from,
             is_compacted: false,
+            has_omitted_keys: false,
             continuity: Continuity::new(skips),
             continues_list: false,
             consistency: Consistency::default(),
@@ -173,9 +176,9 @@ impl LogCursor {
         self.is_compacted
     }
 
-    /// Returns whether the node filters by the same prefix as the cursor, and not by its start.
-    pub(crate) fn has_sent_whole_prefix(&self) -> bool {
-        self.key_prefix.len() <= KEY_PREFIX_BYTES_MAX
+    /// Returns the length of the whole prefix, of which the node may get only the start.
+    pub(crate) fn key_prefix_length(&self) -> usize {
+        self.key_prefix.len()
     }
 
     pub(crate) fn position(&self) -> Offset {
@@ -240,6 +243,7 @@ impl LogCursor {
         if is_accepted {
             self.next_fetch.replica_seed = self.replica_seed.filter(|_| !self.needs_confirmation());
             self.log_history_id = fetched.log_history_id;
+            self.has_omitted_keys |= fetched.has_omitted_keys;
             self.is_compacted = fetched.is_compacted && self.continuity.skips != Skips::Refused;
             self.scanned_end_offset = self.continuity.on_response(&mut self.next_fetch, &fetched);
             self.undecoded_batches = fetched.result.records;

@@ -187,7 +187,8 @@ pub struct Listing {
     pub entries: Vec<Entry>,
     /// The offset at which to start a watch to receive all changes after this listing.
     pub end: Offset,
-    /// Whether a [limit](crate::ListOptions::limit) has left out further entries.
+    /// Whether a [limit](crate::ListOptions::limit) has left out further entries. Those may have
+    /// been deleted during the call.
     pub has_more: bool,
 }
 

@@ -95,6 +95,8 @@ pub(crate) struct FetchedRecords {
     pub(crate) committed_end: Option<CommittedEnd>,
     /// Whether a list may lack a value because of a record that is not committed yet.
     pub(crate) has_uncommitted_skips: bool,
+    /// Whether the response lacks the keys above those that fill the list's page.
+    pub(crate) has_omitted_keys: bool,
     /// The address of the server.
     pub(crate) node: Address,
     /// A time at which the server was already running.
@@ -358,6 +360,7 @@ impl Session {
             expiry_start: report.expiry_start,
             committed_end: report.committed_end,
             has_uncommitted_skips: report.has_uncommitted_skips,
+            has_omitted_keys: report.has_omitted_keys,
             node: self.transport.address().clone(),
             node_started_by: self.transport.server_started_by(),
             result,

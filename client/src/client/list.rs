@@ -25,6 +25,9 @@ use std::future::poll_fn;
 /// that must confirm it is replaced.
 const LIST_ATTEMPTS_MAX: usize = 10;
 
+/// The size of all keys in a filter. A node closes the connection after a Fetch of over 64 KiB.
+const FILTER_BYTES_MAX: usize = 60 << 10;
+
 /// The number of changes below which a list saves too little memory by merging them early.
 const CHANGES_BEFORE_FIRST_MERGE: usize = 1 << 16;
 
@@ -70,8 +73,10 @@ struct Page<'a> {
     /// The number of changes at which they are merged again, so that memory follows the live keys.
     merge_at_count: usize,
     entries_max: usize,
-    /// The lowest key that was dropped for lack of space. The page is complete below it.
+    /// The key from which entries were dropped for lack of space. The page is complete below it.
     end_key: Option<Bytes>,
+    /// Whether a node has left out the keys above those that fill the page.
+    has_omitted_keys: bool,
     has_seen_tombstone: bool,
 }
 
@@ -83,17 +88,17 @@ impl<'a> Page<'a> {
             merge_at_count: CHANGES_BEFORE_FIRST_MERGE,
             entries_max,
             end_key: None,
+            has_omitted_keys: false,
             has_seen_tombstone: false,
         }
     }
 
     fn apply(&mut self, mut change: Change) {
-        // A node leaves out the keys above those that overfill the page. The page must find its end
+        // A node leaves out the keys above those that fill the page. The page must find its end
         // before a tombstone makes room again.
         let is_first_tombstone = change.value.is_none() && !self.has_seen_tombstone;
         self.has_seen_tombstone |= is_first_tombstone;
-        let is_overfull = self.changes.len() > self.entries_max;
-        if is_first_tombstone && is_overfull || self.changes.len() >= self.merge_at_count {
+        if is_first_tombstone && self.is_overfull() || self.changes.len() >= self.merge_at_count {
             self.merge();
         }
         let is_outside = (self.options.after_key.as_ref()).is_some_and(|after| change.key <= after)
@@ -107,6 +112,11 @@ impl<'a> Page<'a> {
         self.changes.push(change);
     }
 
+    /// Returns whether there are more keys than the page keeps, if no two changes have the same.
+    fn is_overfull(&self) -> bool {
+        self.changes.len() + usize::from(self.has_omitted_keys) > self.entries_max
+    }
+
     /// Reduces the changes to the entries that the page keeps, in the order of their keys.
     fn merge(&mut self) {
         sort_by_key_stably(&mut self.changes);
@@ -118,21 +128,28 @@ impl<'a> Page<'a> {
             is_same_key
         });
         self.changes.retain(|change| change.value.is_some());
-        if let Some(dropped) = self.changes.get(self.entries_max) {
-            self.end_key = Some(dropped.key.clone());
+        if self.is_overfull() {
             self.changes.truncate(self.entries_max);
+            let after_last = |last: &Change| [&last.key[..], &[0]].concat().into();
+            self.end_key = Some(self.changes.last().map_or(Bytes::new(), after_last));
         }
         self.merge_at_count = CHANGES_BEFORE_FIRST_MERGE.max(4 * self.changes.len());
     }
 
     /// Lets the node leave out the records that this page would ignore.
     fn narrow_filter(&mut self, cursor: &mut LogCursor) {
-        if self.changes.len() > self.entries_max {
+        if self.is_overfull() {
             self.merge();
         }
-        let sendable =
-            |key: &Option<Bytes>| key.clone().filter(|key| key.len() <= KEY_PREFIX_BYTES_MAX);
-        let has_sent_prefix = cursor.has_sent_whole_prefix();
+        let has_sent_prefix = cursor.key_prefix_length() <= KEY_PREFIX_BYTES_MAX;
+        let mut filter_bytes = cursor.key_prefix_length();
+        let mut sendable = |key: &Option<Bytes>| {
+            let key = key
+                .clone()
+                .filter(|key| key.len() <= KEY_PREFIX_BYTES_MAX)?;
+            filter_bytes += key.len();
+            (filter_bytes <= FILTER_BYTES_MAX).then_some(key)
+        };
         let filter = &mut cursor.next_fetch.filter;
         filter.after_key = sendable(&self.options.after_key);
         filter.end_key = sendable(&self.end_key);
@@ -240,14 +257,14 @@ impl Client {
     ) -> Result<(Listing, LogCursor), KeyError> {
         let limit = options.limit.unwrap_or(usize::MAX);
         // The spare entries replace those that are deleted during the scan.
-        let mut entries_max = limit.saturating_add(limit / 16 + 2);
+        let mut entries_max = limit.saturating_add(limit / 16);
         loop {
             let mut page = Page::new(options, entries_max);
             let log = self.pipelines.log_offsets(class).await?;
             let mut cursor = LogCursor::for_list(prefix, &log).allow_replicas(replica_seed);
             let end = self.scan(&mut cursor, log, &mut page, class).await?;
             page.merge();
-            let has_more = page.changes.len() > limit;
+            let has_more = page.changes.len() + usize::from(page.end_key.is_some()) > limit;
             if has_more || page.end_key.is_none() {
                 let changes = page.changes.into_iter().take(limit);
                 let entries = changes.filter_map(Change::into_entry).collect();
@@ -258,7 +275,7 @@ impl Client {
                 };
                 return Ok((listing, cursor));
             }
-            entries_max = entries_max.saturating_mul(8);
+            entries_max = entries_max.saturating_add(1).saturating_mul(8);
         }
     }
 
@@ -280,6 +297,7 @@ impl Client {
                 } else if cursor.needs_fetch() {
                     cursor.on_fetch_result(self.fetch_for_list(&cursor.next_fetch).await)?;
                 }
+                page.has_omitted_keys = cursor.has_omitted_keys;
                 for change in cursor.decode_changes_in_chunks()? {
                     page.apply(change);
                 }
@@ -362,10 +380,17 @@ mod tests {
 
     #[test]
     fn page_that_was_overfull_keeps_its_end_after_deletions() {
-        let options = ListOptions::new().limit(1);
-        let page = &mut Page::new(&options, 2);
-        let values = ["c", "a", "b"].map(|key| (key, Some("")));
-        apply(page, &[&values[..], &[("a", None), ("b", None)]].concat());
-        assert_eq!((page.changes.len(), &page.end_key), (0, &Some("c".into())));
+        for (keys, has_omitted_keys) in [(&["c", "a", "b"][..], false), (&["a", "b"], true)] {
+            let options = ListOptions::new().limit(2);
+            let page = &mut Page::new(&options, 2);
+            page.has_omitted_keys = has_omitted_keys;
+            let puts = keys.iter().map(|key| (*key, Some("")));
+            apply(
+                page,
+                &Vec::from_iter(puts.chain([("a", None), ("b", None)])),
+            );
+            let end_key = page.end_key.as_deref();
+            assert_eq!((page.changes.len(), end_key), (0, Some(&b"b\0"[..])));
+        }
     }
 }

@@ -6,6 +6,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use serde::ser::SerializeMap;
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, StdoutLock, Write};
+use std::sync::LazyLock;
 
 /// The capacity of a pipe, and so the most that one write can hand over without waiting.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -79,12 +80,24 @@ pub(super) fn escape_control_chars(bytes: &[u8]) -> Cow<'_, str> {
     if let Some(text) = quorate_format::printable_text(bytes) {
         return text.into();
     }
-    let mut text = String::with_capacity(bytes.len());
-    for c in String::from_utf8_lossy(bytes).chars() {
-        if c.is_control() && c != '\t' {
-            text.extend(c.escape_default());
-        } else {
-            text.push(c);
+    // All control characters are below U+00A0.
+    static PRINTED: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let print = |c: char| match c.is_control() && c != '\t' {
+            true => c.escape_default().to_string(),
+            false => c.to_string(),
+        };
+        ('\0'..'\u{a0}').map(print).collect()
+    });
+    let (printed, mut text) = (&*PRINTED, String::with_capacity(3 * bytes.len()));
+    for chunk in bytes.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            match printed.get(c as usize) {
+                Some(printed) => text.push_str(printed),
+                None => text.push(c),
+            }
+        }
+        if !chunk.invalid().is_empty() {
+            text.push(char::REPLACEMENT_CHARACTER);
         }
     }
     text.into()

@@ -2,7 +2,7 @@
 
 use crate::common::keys::{client_of, gzipped};
 use crate::common::received::{ReceivedBytes, relayed_client};
-use crate::common::{TestResult, WAIT_TIMEOUT, quorate, voter};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, quorate, voter};
 use quorate_client::{BatchBuilder, Bytes, Client, ListOptions, NewRecord};
 use quorate_testbed::Voters;
 use std::fs;
@@ -85,16 +85,62 @@ async fn page_is_sent_without_the_other_keys_in_whatever_order_they_were_written
     Ok(())
 }
 
-/// Returns the fewest bytes that the voter reads during `call`. Its check for damage reads too, but
-/// only once after a start.
-async fn least_bytes_read(voter: &Voters, call: impl AsyncFn() -> TestResult) -> TestResult<usize> {
-    let mut least = usize::MAX;
-    for _ in 0..5 {
+#[tokio::test(flavor = "multi_thread")]
+async fn small_key_is_sent_without_its_large_or_compressed_neighbours() -> TestResult {
+    let mut voter = voter().configure()?;
+    let received = ReceivedBytes::of_voters(&mut voter)?;
+    voter.start_all()?;
+    let client = relayed_client(&voter).await?;
+    for (key, bytes) in [("a/1", 10), ("a/2", 900_000), ("d/2", 900_000), ("d/1", 10)] {
+        client.put(key, vec![7; bytes]).await?;
+    }
+    write_keys(&client, COMPRESSED_PREFIX, &Vec::from_iter(0..KEYS), 8000).await?;
+    received.take();
+    for prefix in ["a/", "d/"] {
+        for limit in [0, 1] {
+            let options = ListOptions::new().limit(limit);
+            let page = client.list_with(prefix, &options).await?;
+            assert_eq!((page.entries.len(), page.has_more), (limit, true));
+        }
+    }
+    let found = client.get(key(COMPRESSED_PREFIX, 5000)).await?;
+    assert_eq!(found.entry.unwrap().value, [7; 100][..]);
+    received.assert_below(10_000);
+    Ok(())
+}
+
+#[tokio::test]
+async fn page_may_have_the_longest_prefix_and_bounds() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let prefix = "h".repeat((32 << 10) - 1);
+    let keys = ["a", "b", "c", "d"].map(|last| format!("{prefix}{last}"));
+    for key in &keys {
+        client.put(key, "").await?;
+    }
+    let options = ListOptions::new().limit(1).after(&keys[0]);
+    let page = client.list_with(&prefix, &options).await?;
+    assert!(page.has_more && page.entries[0].key == keys[1]);
+    Ok(())
+}
+
+/// Repeats `call` until the voter reads less than `bytes_max` during it. The voter's check for
+/// damage reads too, but only once after a start.
+async fn assert_reads_below(
+    voter: &Voters,
+    bytes_max: usize,
+    call: impl AsyncFn() -> TestResult,
+) -> TestResult {
+    let deadline = Deadline::after(WAIT_TIMEOUT);
+    loop {
         let before = bytes_read(voter)?;
         call().await?;
-        least = least.min(bytes_read(voter)? - before);
+        let bytes = bytes_read(voter)? - before;
+        if bytes < bytes_max {
+            return Ok(());
+        }
+        deadline.check(&format!("a call reads {bytes_max} bytes, and not {bytes}"));
     }
-    Ok(least)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,22 +153,18 @@ async fn restarted_node_reads_a_page_without_the_others_and_each_byte_of_a_scan_
         voter.stop(1)?;
         voter.restart(1)?;
         let client = client_of(&voter).await?;
-        let page = least_bytes_read(&voter, async || {
-            check_page(&client, "a/", 30_000, 100).await
-        });
-        let page = page.await?;
-        assert!(page < batch_keys * RECORD_BYTES + 200_000, "{page}");
+        let page = async || check_page(&client, "a/", 30_000, 100).await;
+        assert_reads_below(&voter, batch_keys * RECORD_BYTES + 200_000, page).await?;
         // The pages cross the ends of batches, and most begin in the batch of the previous one.
         for after in (0..KEYS).step_by(1700) {
             check_page(&client, "a/", after, 1700).await?;
         }
-        let scan = least_bytes_read(&voter, async || {
+        let scan = async || {
             let tail = ["tail", "--bootstrap-server", &voter.bootstrap()];
             quorate(&tail, "", WAIT_TIMEOUT).expect_success();
             Ok(())
-        });
-        let scan = scan.await?;
-        assert!(scan < KEYS * RECORD_BYTES * 21 / 20, "{scan}");
+        };
+        assert_reads_below(&voter, KEYS * RECORD_BYTES * 21 / 20, scan).await?;
     }
     Ok(())
 }

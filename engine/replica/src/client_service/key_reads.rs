@@ -38,6 +38,9 @@ const SEARCHED_RECORDS_PER_ITERATION: i64 = 1 << 19;
 /// The most compressed batches that wait for a worker thread, which bounds their memory.
 const VALUE_JOBS_MAX: usize = 16;
 
+/// The size up to which a compressed batch is sent whole, which costs less than a worker's job.
+const SMALL_BATCH_BYTES_MAX: usize = 8 << 10;
+
 #[derive(Clone, Copy)]
 struct KeyRead {
     requester: Requester,
@@ -48,6 +51,13 @@ struct KeyRead {
     deadline: Instant,
 }
 
+impl KeyRead {
+    /// Returns whether the client has the right to the other records of the key's batch.
+    fn may_see_batch(&self) -> bool {
+        !self.requester.origin.slot.access().is_confined_reader
+    }
+}
+
 #[derive(Default)]
 pub(super) struct KeyReads {
     /// Reads that are waiting for the key index, a commit, a free disk read slot or their turn.
@@ -55,7 +65,7 @@ pub(super) struct KeyReads {
     disk_reads_in_flight: HashMap<ReadId, KeyRead>,
     /// The reads whose value a worker thread takes out of a compressed batch. A job keeps its place
     /// until it ends, even if its client has disconnected.
-    value_jobs: HashMap<BatchJobId, Option<KeyRead>>,
+    value_jobs: HashMap<BatchJobId, Option<(KeyRead, Bytes)>>,
     ready_jobs: VecDeque<BatchCheck>,
     next_job_id: u64,
     retry_at: Instant,
@@ -73,7 +83,7 @@ impl PendingRequests for KeyReads {
         self.disk_reads_in_flight
             .retain(|_, read| !is_gone(read.requester));
         for read in self.value_jobs.values_mut() {
-            read.take_if(|read| is_gone(read.requester));
+            read.take_if(|(read, _)| is_gone(read.requester));
         }
     }
 
@@ -196,8 +206,12 @@ impl KeyReads {
         id: BatchJobId,
         value: Option<Bytes>,
     ) {
-        if let Some(read) = self.value_jobs.remove(&id).flatten() {
-            respond_with_value(cx, room, read, value, false);
+        if let Some((read, batch)) = self.value_jobs.remove(&id).flatten() {
+            if read.may_see_batch() && value.as_ref().is_none_or(|it| it.len() > batch.len()) {
+                respond_with_value(cx, room, read, Some(Bytes::copy_from_slice(&batch)), true);
+            } else {
+                respond_with_value(cx, room, read, value, false);
+            }
         }
         self.on_tick(cx, room);
     }
@@ -261,8 +275,8 @@ impl KeyReads {
 
     /// Responds with the value in `batch`. Returns the read if it must wait for a worker thread.
     ///
-    /// The event loop decompresses nothing. A compressed batch is sent whole, unless the client has
-    /// no right to its other records.
+    /// The event loop decompresses nothing. A client that may see a compressed batch gets it whole
+    /// if it is small, has only this record, or finds the worker threads busy.
     fn respond_from_batch(
         &mut self,
         cx: &mut Context,
@@ -276,19 +290,22 @@ impl KeyReads {
             respond_with_value(cx, room, read, None, false);
             return None;
         };
+        let has_free_job = self.value_jobs.len() < VALUE_JOBS_MAX;
+        let is_worth_job = header.size > SMALL_BATCH_BYTES_MAX && header.count > 1;
         if header.codec() == Codec::None {
             self.searched_records += offset.0 - header.base_offset.0;
             let value = value_at_offset(batch, offset, &mut Decompressor::new());
             respond_with_value(cx, room, read, value, false);
-        } else if !read.requester.origin.slot.access().is_confined_reader {
+        } else if read.may_see_batch() && !(is_worth_job && has_free_job) {
             let whole = Bytes::copy_from_slice(&batch[..header.size]);
             respond_with_value(cx, room, read, Some(whole), true);
-        } else if self.value_jobs.len() < VALUE_JOBS_MAX {
+        } else if has_free_job {
             let id = BatchJobId(self.next_job_id);
             self.next_job_id += 1;
             let kind = BatchJobKind::Value(batch.clone(), offset);
             self.ready_jobs.push_back(BatchCheck { id, kind });
-            self.value_jobs.insert(id, Some(read));
+            self.value_jobs
+                .insert(id, Some((read, batch.slice(..header.size))));
         } else {
             // Compaction may remove the record meanwhile, so the key is looked up again.
             self.retry_at = cx.now.instant.plus_ms(RETRY_INTERVAL_MS);

@@ -98,7 +98,7 @@ impl ConsumerFetch {
         Some(WantedKeys {
             prefix: filter.prefix.as_deref()?,
             after_key: filter.after_key.as_deref(),
-            end_key: (page.and_then(PageKeys::last_key)).or(filter.end_key.as_deref()),
+            end_key: (page.and_then(PageKeys::end_key)).or(filter.end_key.as_deref()),
             // With an end from the reader, the index leaves out the higher keys by itself.
             count_max: page
                 .filter(|_| filter.end_key.is_none())

@@ -1,10 +1,9 @@
 //! Tracks the lowest keys that one Fetch of a paged list has found, so that it can leave out the
 //! higher ones.
 //!
-//! The reader keeps a limited number of keys. When it receives one more, it drops the highest, and
-//! ignores all keys from that one on. So the node sends one key more than the limit, and the reader
-//! finds the same end of the page without being told. Only the live values of a list's first round
-//! count, because no tombstone comes before them.
+//! The page is *full* once it has one key more than the reader keeps. That key ends it, and is not
+//! sent, because its value may be large. The response says instead that keys were left out. Only
+//! the live values of a list's first round count, because no tombstone comes before them.
 
 use bytes::Bytes;
 use std::ops::Range;
@@ -38,28 +37,34 @@ impl PageKeys {
         }
     }
 
-    /// Returns a key above which the reader needs nothing, once the page is full.
-    pub(crate) fn last_key(&self) -> Option<&[u8]> {
+    /// Returns the key from which the reader needs nothing, once the page is full.
+    pub(crate) fn end_key(&self) -> Option<&[u8]> {
         (self.sorted_count == self.count_max)
             .then(|| &self.key_bytes[self.keys[self.count_max - 1].clone()])
     }
 
-    /// Counts a live value of `key`, which must then be sent.
-    pub(crate) fn admit(&mut self, key: &[u8]) {
+    /// Counts a live value of `key`, which must be below the end. Returns whether it must be sent.
+    pub(crate) fn admit(&mut self, key: &[u8]) -> bool {
         let start = self.key_bytes.len();
         self.key_bytes.extend_from_slice(key);
         self.keys.push(start..self.key_bytes.len());
-        if self.keys.len() >= self.count_max.max(2 * self.sorted_count) {
-            self.sort();
+        let count = self.keys.len();
+        if count < self.count_max.max(2 * self.sorted_count) {
+            return true;
         }
+        self.sort();
+        // If keys come in order, the one that fills the page ends it, and displaces no other.
+        let is_end = count == self.count_max && self.end_key() == Some(key);
+        self.has_displaced_key &= !is_end;
+        !is_end
     }
 
     fn sort(&mut self) {
         let key = |place: &Range<usize>| &self.key_bytes[place.clone()];
         self.keys.sort_by_key(key);
         self.keys.dedup_by_key(|place| key(place));
+        self.has_displaced_key |= self.keys.len() >= self.count_max;
         if self.keys.len() > self.count_max {
-            self.has_displaced_key = true;
             self.keys.truncate(self.count_max);
             let mut kept = Vec::with_capacity(self.key_bytes.len());
             for place in &mut self.keys {
@@ -80,8 +85,8 @@ impl PageKeys {
             self.sort();
         }
         let has_displaced_key = std::mem::take(&mut self.has_displaced_key);
-        let last = self.last_key().filter(|_| has_displaced_key)?;
-        Some([last, &[0]].concat().into())
+        let end = self.end_key().filter(|_| has_displaced_key);
+        end.map(Bytes::copy_from_slice)
     }
 
     /// Returns the number of values that the next slice should have, or `None` if the page is full.

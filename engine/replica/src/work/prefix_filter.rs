@@ -170,10 +170,10 @@ fn copy_selected_records(
     let page_keys = RefCell::new(page_keys);
     let wanted = |KeyedRecord { offset, key, .. }: KeyedRecord<'_>| {
         let mut page = page_keys.borrow_mut();
-        let last_key = page.as_ref().and_then(|page| page.last_key());
+        let end_key = page.as_ref().and_then(|page| page.end_key());
         let is_wanted = |key: &&[u8]| {
             offset >= selection.from
-                && last_key.is_none_or(|last| *key <= last)
+                && end_key.is_none_or(|end| *key < end)
                 && selection.includes_key(key)
         };
         let Some(key) = key.filter(is_wanted) else {
@@ -182,11 +182,8 @@ fn copy_selected_records(
         let Some(live) = live_values.filter(|live| offset < live.list_start) else {
             return true;
         };
-        let is_live = live.offsets.binary_search(&offset).is_ok();
-        if let Some(page) = page.as_mut().filter(|_| is_live) {
-            page.admit(key);
-        }
-        is_live
+        live.offsets.binary_search(&offset).is_ok()
+            && page.as_mut().is_none_or(|page| page.admit(key))
     };
     let mut records = Vec::new();
     let mut scanned_end_offset = selection.from;

@@ -332,6 +332,9 @@ impl ConsumerFetches {
             return None;
         }
         reader.skip_to_offset(scanned_end_offset);
+        if page_keys.as_deref().and_then(PageKeys::end_key).is_some() {
+            reader.partition_mut().report_omitted_keys();
+        }
         reader.page_keys = page_keys;
         let collected = &mut reader.partition_mut().records;
         let collected_bytes: usize = collected.iter().map(Bytes::len).sum();

@@ -44,8 +44,8 @@ pub struct KeyFilter {
     /// Whether values may be replaced with empty ones, and headers may be left out.
     pub omits_values: bool,
     /// The number of lowest keys that the consumer keeps, if it is limited. With `skips_replaced`,
-    /// a key may be left out if the response has values of more lower keys than that, and no
-    /// tombstone before them.
+    /// a key may be left out if the response has values of that many lower keys, and no tombstone
+    /// before them. The response then reports it.
     pub key_limit: Option<u32>,
 }
 

@@ -11,7 +11,7 @@
 //! | `snapshot_id.epoch` | as in Kafka | the epoch of the committed end |
 //! | `slot_10000` | the leader's log end | the offset of the committed end |
 //! | `slot_10001` | the observer's lag | a record's age, or the lag of the responding replica |
-//! | `slot_10060` | the earliest offset | the start of expiry |
+//! | `slot_10060` | the earliest offset | the start of expiry, or whether keys were left out |
 //! | `slot_10061` | the compacted end | the end of the uncommitted records that hide values |
 //! | `slot_10062` | the end of expired tombstones | the checksum of the committed end |
 
@@ -64,6 +64,9 @@ pub struct ConsumerReport {
     pub record_age_ms: Option<u64>,
     /// The offset from which records can have a TTL. It comes with an age, once expiry is on.
     pub expiry_start: Option<Offset>,
+    /// Whether the response has left out higher keys, because it has as many as its
+    /// [limit](super::KeyFilter::key_limit).
+    pub has_omitted_keys: bool,
 }
 
 impl FetchPartitionResponse {
@@ -119,7 +122,8 @@ impl FetchPartitionResponse {
             has_uncommitted_skips: self.slot_10061.0 > 0,
             replica_lag_ms,
             record_age_ms,
-            expiry_start: self.slot_10060.offset(),
+            expiry_start: self.slot_10060.offset().filter(|_| asked.age_of.is_some()),
+            has_omitted_keys: asked.age_of.is_none() && self.slot_10060.0 > 0,
         }
     }
 
@@ -140,6 +144,11 @@ impl FetchPartitionResponse {
     /// [`ConsumerReport::has_uncommitted_skips`].
     pub fn report_uncommitted_skips(&mut self, end: Offset) {
         self.slot_10061 = ReportSlot(end.0);
+    }
+
+    /// Sets [`ConsumerReport::has_omitted_keys`], for a request that has not asked for an age.
+    pub fn report_omitted_keys(&mut self) {
+        self.slot_10060 = ReportSlot(1);
     }
 
     /// Sets [`ConsumerReport::replica_lag_ms`].
