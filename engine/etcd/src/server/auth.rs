@@ -49,7 +49,9 @@ pub async fn disable(call: &Call, request: Empty) -> Result<BudgetedResponse> {
     if call.member.state_version() < 2 && !read_current_auth(call).await?.is_enabled {
         return super::maintenance::respond_with_header_only(call, request).await;
     }
-    propose_auth_change(call, |change| change.disable = true).await
+    let response = propose_auth_change(call, |change| change.disable = true).await;
+    peer_admission::update_admission(&call.member);
+    response
 }
 
 pub async fn status(call: &Call, _: Empty) -> Result<BudgetedResponse> {
