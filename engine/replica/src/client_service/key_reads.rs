@@ -48,6 +48,9 @@ struct KeyRead {
     /// The epoch in which leadership was confirmed for this read.
     epoch: Epoch,
     key_state: Option<KeyState>,
+    /// The value's TTL and its time left in ms, as of `key_state`. A later write removes them from
+    /// the index.
+    expiry: Option<(u64, u64)>,
     deadline: Instant,
 }
 
@@ -132,6 +135,7 @@ impl KeyReads {
             key: request.key.as_deref().map(|key| hasher.hash(key)),
             epoch: cx.replica.raft().epoch(),
             key_state: None,
+            expiry: None,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
         let waiting = self.advance_read(cx, room, read);
@@ -223,9 +227,13 @@ impl KeyReads {
         room: &mut AnswerRoom,
         mut read: KeyRead,
     ) -> Option<KeyRead> {
+        if read.key_state.is_none() {
+            read.key_state = cx.replica.key_state(read.key);
+            let offset = read.key_state.and_then(|state| state.latest_record_offset);
+            read.expiry = offset.and_then(|at| cx.replica.ttl_and_time_left_ms(cx.now.instant, at));
+        }
         let raft = cx.replica.raft();
         let committed = raft.high_watermark();
-        read.key_state = read.key_state.or_else(|| cx.replica.key_state(read.key));
         let response = match read
             .key_state
             .filter(|state| Some(state.as_of_offset) <= committed)
@@ -334,9 +342,7 @@ fn respond_with_value(
         }
         Some(bytes) => {
             room.take(bytes);
-            let offset = state.latest_record_offset.expect("the key has a value");
-            let expiry = cx.replica.ttl_and_time_left_ms(cx.now.instant, offset);
-            let (ttl_ms, time_left_ms) = expiry.unzip();
+            let (ttl_ms, time_left_ms) = read.expiry.unzip();
             GetKeyResponse {
                 value,
                 is_batch,
