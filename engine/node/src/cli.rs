@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn every_command_has_help_with_an_example() {
         fn check(command: &clap::Command, path: &str) {
-            for sub in command.get_subcommands() {
+            for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
                 let path = format!("{path} {}", sub.get_name());
                 assert!(sub.get_about().is_some(), "{path}");
                 if sub.has_subcommands() {

@@ -55,7 +55,7 @@ mod tests {
                 let word = first.split(' ').next().unwrap().to_owned();
                 assert!(page.contains(&word), "{name}: {word}");
             }
-            for sub in command.get_subcommands() {
+            for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
                 check(sub, &format!("{name}-{}", sub.get_name()), dir);
             }
         }

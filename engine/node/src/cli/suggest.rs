@@ -164,7 +164,7 @@ fn best_matches(root: &Command, prefix: &str, typed: &str, next: &str) -> Vec<St
 
 /// Adds the commands at all levels below `parent` to `candidates`.
 fn collect_command_candidates(parent: &Command, prefix: &str, candidates: &mut Vec<Candidate>) {
-    for command in parent.get_subcommands() {
+    for command in parent.get_subcommands().filter(|sub| !sub.is_hide_set()) {
         let word = command.get_name().to_owned();
         let command_path = format!("{prefix}{word}");
         collect_command_candidates(command, &format!("{command_path} "), candidates);
