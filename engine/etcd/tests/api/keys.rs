@@ -196,12 +196,16 @@ fn a_txn_that_reads_too_much_is_refused_before_it_writes() {
             .call(&format!("txn {{success: [{}]}}", puts.join(", ")))
             .unwrap();
     }
-    let txn = |reads| {
-        let reads = ", {get: {key: '!', end: '~~', limit: 1, sort_order: 2}}".repeat(reads);
+    let txn = |order: &str, reads| {
+        let reads = format!(", {{get: {{key: '!', end: '~~', limit: 1, {order}}}}}").repeat(reads);
         format!("txn {{success: [{{put: {{key: written}}}}{reads}]}}")
     };
-    assert_eq!(session.call(&txn(120)).unwrap_err().code, 8);
+    // Finding the newest key scans the range, and finding the last key does not.
+    let last = "sort_order: DESCEND";
+    let newest = "sort_order: DESCEND, sort_target: MOD";
+    assert_eq!(session.call(&txn(newest, 120)).unwrap_err().code, 8);
     session.run("get {key: written} => {kvs: ~}");
-    session.call(&txn(60)).unwrap();
+    session.call(&txn(newest, 60)).unwrap();
     session.run("get {key: written} => {kvs: [written]}");
+    session.call(&txn(last, 120)).unwrap();
 }
