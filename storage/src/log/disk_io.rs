@@ -114,7 +114,7 @@ impl DiskOps {
 pub struct GroupExecutor {
     completion_tags: DiskOps,
     flush_method: FlushMethod,
-    /// Whether large groups use [`FlushMethod::Parallel`] instead of `flush_method`.
+    /// Whether requests with two writes use [`FlushMethod::Parallel`] instead of `flush_method`.
     is_method_for_single_writes: bool,
     /// The requests in flight. The index determines their tags.
     requests: [Option<InFlightRequest>; GROUP_IOS_MAX],
@@ -132,7 +132,7 @@ struct InFlightRequest {
     /// The file positions of the writes.
     positions: [u64; 2],
     first_tag: u64,
-    is_large_group: bool,
+    has_two_writes: bool,
     writes_in_place: bool,
     file: Arc<OwnedFd>,
     flush_method: FlushMethod,
@@ -179,7 +179,7 @@ impl GroupExecutor {
         self.flush_method = method;
     }
 
-    /// Sets whether the flush method applies only to requests with one write. Large groups then use
+    /// Sets whether the flush method applies only to requests with one write. The others then use
     /// [`FlushMethod::Parallel`], which needs one flush for both of their writes.
     pub fn limit_method_to_single_writes(&mut self, is_limited: bool) {
         self.is_method_for_single_writes = is_limited;
@@ -202,13 +202,13 @@ impl GroupExecutor {
             self.is_direct_io =
                 fcntl_getfl(&file).is_ok_and(|flags| flags.contains(OFlags::DIRECT));
         }
-        let is_large_group = io.data.is_some() && io.entry.is_some();
+        let has_two_writes = io.data.is_some() && io.entry.is_some();
         let data_bytes = io.data.as_ref().map_or(0, |data| data.blocks.len());
-        let is_pipelined = is_large_group
+        let is_pipelined = has_two_writes
             && (data_bytes >= OVERLAPPED_FLUSH_BYTES_MIN
-                || self.in_flight().any(|request| request.is_large_group));
+                || self.in_flight().any(|request| request.has_two_writes));
         let needs_separate_flush = is_pipelined
-            || is_large_group && self.is_method_for_single_writes
+            || has_two_writes && self.is_method_for_single_writes
             || !self.is_direct_io;
         let slot = self.requests.iter().position(Option::is_none);
         let slot = slot.expect("the writer limits its requests");
@@ -221,7 +221,7 @@ impl GroupExecutor {
             positions: [&io.data, &io.entry]
                 .map(|write| write.as_ref().map_or(0, |it| it.position)),
             first_tag: self.completion_tags.first + (slot * OPS_PER_REQUEST) as u64,
-            is_large_group,
+            has_two_writes,
             writes_in_place: io.data.is_some(),
             write_request: io,
             file,
@@ -315,7 +315,7 @@ impl GroupExecutor {
     /// Submits a flush for each fully written request, unless it must wait for its turn.
     fn flush_written_requests(&mut self, ring: &mut Ring) {
         let is_direct_io = self.is_direct_io;
-        let takes_turns = |request: &InFlightRequest| request.is_large_group || !is_direct_io;
+        let takes_turns = |request: &InFlightRequest| request.has_two_writes || !is_direct_io;
         let mut is_turn_taken = self.in_flight().any(|request| {
             takes_turns(request) && request.is_flush_submitted && request.pending_op_count > 0
         });

@@ -69,8 +69,8 @@ use std::collections::VecDeque;
 use std::mem;
 
 /// The interval for [`LogWriter::settle`]. Batches should be in place and recorded within 200 ms
-/// of their commit, which takes two intervals and one write.
-pub const JOURNAL_SETTLE_INTERVAL_MS: u64 = 90;
+/// of their commit, which takes two intervals and up to two writes.
+pub const JOURNAL_SETTLE_INTERVAL_MS: u64 = 80;
 
 /// The next I/O to start.
 #[derive(Debug)]
@@ -466,8 +466,9 @@ impl<D: Disk> LogWriter<D> {
         self.state == WriterState::Open && !self.active_segment.journal.is_settled()
     }
 
-    /// Schedules the write that puts all submitted batches in their place. Also schedules an entry
-    /// that records the placement of the last call, unless a group has done that. Call this every
+    /// Schedules the write that puts all submitted batches in their place. A small one waits for the
+    /// next group, or for the next call. That call also schedules an entry that records the
+    /// placement, unless a group has done that. Call this every
     /// [`JOURNAL_SETTLE_INTERVAL_MS`] while [`Self::has_unsettled_batches`] is true.
     pub fn settle(&mut self) {
         self.active_segment.journal.settle();

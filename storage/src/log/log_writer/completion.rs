@@ -8,7 +8,7 @@ use crate::log::events::{Flushed, LogEvent};
 use crate::log::write_group::{GroupIo, GroupLocation};
 use crate::segment::{SegmentFile, segment_path};
 use quorate_raft::Mutant;
-use std::io;
+use std::{io, mem};
 
 impl<D: Disk> LogWriter<D> {
     /// Records that the writes of all groups in flight have completed, so a large group may start
@@ -45,19 +45,20 @@ impl<D: Disk> LogWriter<D> {
         }
         if let Some(data) = io.data {
             self.buffers.recycle_data_buffer(data.blocks);
+            // No large group is in flight during a placement.
+            if mem::take(&mut self.is_placing) {
+                let journal = &mut self.active_segment.journal;
+                journal.on_placed(journal.written);
+                self.stats.placements += 1;
+            } else {
+                assert!(io.entry.is_some(), "a placement that was not in flight");
+            }
         }
         if let Some(entry) = io.entry {
             self.buffers.recycle_entry_buffer(entry.blocks);
         }
-        match io.sequence {
-            Some(sequence) => self.on_entry_durable(sequence),
-            None => {
-                assert!(self.is_placing, "a placement that was not in flight");
-                self.is_placing = false;
-                let journal = &mut self.active_segment.journal;
-                journal.on_placed(journal.written);
-                self.stats.placements += 1;
-            }
+        if let Some(sequence) = io.sequence {
+            self.on_entry_durable(sequence);
         }
         Ok(self.report_durable_groups())
     }

@@ -2,9 +2,9 @@
 //!
 //! A **small** group is written only to the journal, in blocks that no other group touches. So it
 //! needs one write, and need not wait for the previous group. A later **placement** writes many
-//! such groups to their place at once. A **large** group would cost too much to write twice. It
-//! goes to its place directly, together with an entry that has its checksums, and takes along the
-//! small groups before it.
+//! such groups to their place at once, in a request of its own or in that of a small group. A
+//! **large** group would cost too much to write twice. It goes to its place directly, together with
+//! an entry that has its checksums, and takes along the small groups before it.
 //!
 //! Each write in place pads its last block with zeros, and the next one overwrites them. So two of
 //! them are never in flight together: a large group waits for a running placement.
@@ -124,7 +124,7 @@ impl<D: Disk> LogWriter<D> {
         let is_due = journal.is_placement_due()
             || journal.is_half_used() && !self.planted_bug.is(Mutant::JournalReusedEarly)
             || journal.has_unwritten_batches() && is_leaving_segment();
-        if !is_due || self.is_placing || self.submitted_groups.iter().any(|group| group.is_large) {
+        if !is_due || self.is_writing_in_place() {
             return None;
         }
         // The placement's zero padding overwrites the start of the next group.
@@ -137,6 +137,10 @@ impl<D: Disk> LogWriter<D> {
             sequence: None,
             batch_bytes: 0,
         }))
+    }
+
+    fn is_writing_in_place(&self) -> bool {
+        self.is_placing || self.submitted_groups.iter().any(|group| group.is_large)
     }
 
     fn is_next_group_large(&self) -> bool {
@@ -164,6 +168,11 @@ impl<D: Disk> LogWriter<D> {
             batch_count, bytes, ..
         } = self.next_write_group;
         let is_large = self.is_next_group_large();
+        let takes_placement = batch_count > 0
+            && !is_large
+            && self.active_segment.journal.is_placement_waiting_for_group()
+            && !self.is_writing_in_place();
+        self.is_placing |= takes_placement;
         let end = self.dequeue_and_index_batches(batch_count);
         let active = &self.active_segment;
         let Boundary { position, sequence } = active.journal.submitted;
@@ -191,7 +200,7 @@ impl<D: Disk> LogWriter<D> {
         self.next_write_group.clear();
         Io::Group(GroupIo {
             file: Arc::clone(&self.active_segment.file),
-            data: is_large.then(|| self.take_unwritten_batches()),
+            data: (is_large || takes_placement).then(|| self.take_unwritten_batches()),
             entry: Some(entry),
             sequence: Some(sequence),
             batch_bytes: bytes,

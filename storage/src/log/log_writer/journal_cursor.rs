@@ -13,14 +13,20 @@
 //! Recording needs an entry, and so free blocks. Every other entry therefore leaves room for one
 //! without batches. That one is written when everything is placed, and frees the whole ring.
 //!
-//! Any group records the placements before it at no cost. An entry without batches costs a flush,
-//! so it is written only if no group has followed within one settling interval.
+//! Where flushes take turns, each flush of the journal's own upkeep delays a commit. So a small
+//! placement waits for the next group and shares its flush, and any group records the placements
+//! before it at no cost. Either becomes a request of its own only if no group has followed within
+//! one settling interval.
 //!
 //! The entry that begins a run is the only one in the ring, so one destroyed block could take it.
 //! If no group follows it soon, a second entry without batches does.
 
 use crate::segment::SegmentLayout;
 use quorate_format::journal_blocks_promised;
+
+/// The most bytes that a placement may have to share a group's request. A larger write would delay
+/// that group more than a flush of its own does.
+const SHARED_PLACEMENT_BYTES_MAX: u64 = 32 * 1024;
 
 /// A boundary between two write groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +46,8 @@ pub(super) struct JournalCursor {
     pub written: Boundary,
     placed: Boundary,
     recorded: Boundary,
+    /// The file position up to which batches should be placed with the next group.
+    placement_wanted_position: u64,
     /// The file position up to which batches should be placed without further delay.
     placement_due_position: u64,
     /// The file position up to which they should also be recorded.
@@ -73,6 +81,7 @@ impl JournalCursor {
             written: end,
             placed: end,
             recorded: Boundary { position, sequence },
+            placement_wanted_position: position,
             placement_due_position: position,
             record_due_position: position,
             next_entry_blocks_min: journal_blocks_promised(end.sequence - sequence, false),
@@ -132,10 +141,17 @@ impl JournalCursor {
         self.placed = end;
     }
 
-    /// Asks for all submitted batches to be placed, and for those of the last call to be recorded.
+    /// Asks for all submitted batches to be placed, if possible with the next group. Those of the
+    /// last call must now be placed and recorded.
     pub(super) fn settle(&mut self) {
-        self.record_due_position = self.placement_due_position;
-        self.placement_due_position = self.submitted.position;
+        self.record_due_position = self.placement_wanted_position;
+        self.placement_wanted_position = self.submitted.position;
+        let unwritten_bytes = self.submitted.position - self.written.position;
+        self.placement_due_position = if unwritten_bytes > SHARED_PLACEMENT_BYTES_MAX {
+            self.submitted.position
+        } else {
+            self.record_due_position
+        };
         if self.second_entry == SecondEntry::Awaited {
             self.second_entry = SecondEntry::Due;
         }
@@ -143,7 +159,7 @@ impl JournalCursor {
 
     /// Asks for all submitted batches to be placed and recorded, which frees the ring.
     pub(super) fn make_room(&mut self) {
-        self.placement_due_position = self.submitted.position;
+        self.placement_wanted_position = self.submitted.position;
         self.settle();
     }
 
@@ -161,7 +177,12 @@ impl JournalCursor {
             && self.second_entry == SecondEntry::Settled
     }
 
-    /// Returns whether [`Self::settle`] has asked for batches that are not written in place yet.
+    /// Returns whether the next small group should take a placement along.
+    pub(super) fn is_placement_waiting_for_group(&self) -> bool {
+        self.written.position < self.placement_wanted_position && !self.is_placement_due()
+    }
+
+    /// Returns whether a placement should start without waiting for a group.
     pub(super) fn is_placement_due(&self) -> bool {
         self.written.position < self.placement_due_position
     }

@@ -41,6 +41,7 @@ fn small_groups_overlap_up_to_the_depth_and_are_reported_in_order() {
 fn no_group_is_reported_after_a_placement_has_failed() {
     let mut driver = log_with(2);
     driver.writer.settle();
+    driver.writer.settle();
     let placement = poll(&mut driver).remove(0);
     let group = submit(&mut driver, SMALL, 7).remove(0);
     let failure = Err(std::io::ErrorKind::Other.into());
@@ -54,15 +55,15 @@ fn settling_places_the_batches_and_records_that_without_holding_up_a_commit() {
     let mut driver = log_with(3);
     assert!(driver.writer.has_unsettled_batches() && driver.writer.is_idle());
     driver.writer.settle();
+    assert!(driver.writer.is_idle(), "the placement waits for a group");
+    driver.writer.settle();
     assert!(!driver.writer.is_idle());
     let placement = poll(&mut driver).remove(0);
     assert!(placement.entry.is_none());
     let group = submit(&mut driver, SMALL, 7).remove(0);
     assert_eq!(finish(&mut driver, group), Some(4));
     assert_eq!(finish(&mut driver, placement), None);
-    driver.writer.settle();
-    let [record, placement] = <[_; 2]>::try_from(poll(&mut driver)).unwrap();
-    assert_eq!(finish(&mut driver, placement), None);
+    let [record] = <[_; 1]>::try_from(poll(&mut driver)).unwrap();
     assert!(record.data.is_none() && record.batch_bytes() == 0);
     let group = submit(&mut driver, SMALL, 8).remove(0);
     assert_eq!(finish(&mut driver, group), None);
@@ -74,19 +75,19 @@ fn settling_places_the_batches_and_records_that_without_holding_up_a_commit() {
 }
 
 #[test]
-fn steady_groups_need_no_entry_without_batches() {
+fn steady_groups_share_their_flushes_with_all_upkeep() {
     let mut driver = log_with(1);
     for tag in 0..20 {
         driver.writer.settle();
-        for io in poll(&mut driver) {
-            assert!(io.entry.is_none(), "only a placement is due");
-            finish(&mut driver, io);
-        }
         assert!(poll(&mut driver).is_empty());
-        for io in submit(&mut driver, SMALL, tag) {
-            finish(&mut driver, io);
+        for takes_placement in [true, false] {
+            let [group] = submit(&mut driver, SMALL, tag).try_into().ok().unwrap();
+            assert_eq!(group.data.is_some(), takes_placement);
+            assert!(finish(&mut driver, group).is_some());
         }
     }
+    assert_eq!(driver.writer.stats().placements, 20);
+    assert_eq!(after_power_cut(&driver.disk).len(), 41);
 }
 
 #[test]
