@@ -9,6 +9,7 @@
 //! | 8 | `delete.retention.ms` |
 //! | 8 | `retention.bytes`, -1 for no limit |
 //! | 8 | `retention.ms`, -1 for no limit |
+//! | 8 | `min.compaction.lag.ms`, left out if it is 0. It needs log version 5 |
 
 use std::fmt;
 
@@ -37,6 +38,8 @@ pub struct CleanupPolicy {
     pub retention_bytes: i64,
     /// The age after which records are deleted (`retention.ms`), or -1 for no limit.
     pub retention_ms: i64,
+    /// `min.compaction.lag.ms`: the minimum time that a compacted log keeps every record.
+    pub min_compaction_lag_ms: i64,
 }
 
 impl Default for CleanupPolicy {
@@ -46,16 +49,18 @@ impl Default for CleanupPolicy {
             delete_retention_ms: DAY_MS,
             retention_bytes: -1,
             retention_ms: 7 * DAY_MS,
+            min_compaction_lag_ms: 0,
         }
     }
 }
 
 /// The names of the cleanup policy's settings, in display order.
-pub const POLICY_SETTINGS: [&str; 4] = [
+pub const POLICY_SETTINGS: [&str; 5] = [
     "cleanup.policy",
     "delete.retention.ms",
     "retention.bytes",
     "retention.ms",
+    "min.compaction.lag.ms",
 ];
 
 /// Why a setting of the policy is refused.
@@ -127,6 +132,10 @@ impl CleanupPolicy {
                 let name = POLICY_SETTINGS[3];
                 self.retention_ms = parse_numeric_setting(name, value, -1, default.retention_ms)?;
             }
+            "min.compaction.lag.ms" => {
+                let name = POLICY_SETTINGS[4];
+                self.min_compaction_lag_ms = parse_numeric_setting(name, value, 0, 0)?;
+            }
             other => {
                 let name = other.to_owned();
                 return Err(PolicyError::UnknownSetting { name });
@@ -137,13 +146,14 @@ impl CleanupPolicy {
 
     /// Returns the settings and their values, in the order of [`POLICY_SETTINGS`].
     #[must_use]
-    pub fn settings(&self) -> [(&'static str, String); 4] {
-        let [cleanup, delete_retention, bytes, ms] = POLICY_SETTINGS;
+    pub fn settings(&self) -> [(&'static str, String); 5] {
+        let [cleanup, delete_retention, bytes, ms, lag] = POLICY_SETTINGS;
         [
             (cleanup, self.cleanup.to_string()),
             (delete_retention, self.delete_retention_ms.to_string()),
             (bytes, self.retention_bytes.to_string()),
             (ms, self.retention_ms.to_string()),
+            (lag, self.min_compaction_lag_ms.to_string()),
         ]
     }
 
@@ -160,6 +170,9 @@ impl CleanupPolicy {
             self.retention_ms,
         ] {
             out.extend_from_slice(&number.to_be_bytes());
+        }
+        if self.min_compaction_lag_ms > 0 {
+            out.extend_from_slice(&self.min_compaction_lag_ms.to_be_bytes());
         }
         out
     }
@@ -180,6 +193,7 @@ impl CleanupPolicy {
             delete_retention_ms: i64::from_be_bytes(*delete_retention_ms),
             retention_bytes: i64::from_be_bytes(*retention_bytes),
             retention_ms: i64::from_be_bytes(*retention_ms),
+            min_compaction_lag_ms: numbers.get(3).copied().map_or(0, i64::from_be_bytes),
         })
     }
 }
@@ -216,10 +230,12 @@ mod tests {
         policy.set("retention.bytes", Some("7")).unwrap();
         assert_eq!(CleanupPolicy::decode(&policy.encode()), Some(policy));
         let shown = policy.settings().map(|(_, value)| value);
-        assert_eq!(shown, ["compact", "5", "7", "604800000"]);
+        assert_eq!(shown, ["compact", "5", "7", "604800000", "0"]);
         for end in 0..25 {
             assert_eq!(CleanupPolicy::decode(&policy.encode()[..end]), None);
         }
+        policy.set("min.compaction.lag.ms", Some("9")).unwrap();
+        assert_eq!(CleanupPolicy::decode(&policy.encode()), Some(policy));
         policy.set("delete.retention.ms", None).unwrap();
         assert_eq!(policy.delete_retention_ms, DAY_MS);
     }

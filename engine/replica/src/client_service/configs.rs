@@ -55,6 +55,9 @@ impl PolicyChangeResponse {
     }
 }
 
+/// The first log version whose readers honour `min.compaction.lag.ms`.
+const COMPACTION_LAG_LOG_VERSION: u8 = 5;
+
 /// The error code and message for a rejected configuration request.
 type ConfigRejection = (ErrorCode, String);
 
@@ -109,6 +112,17 @@ pub(super) fn settings_after_changes(
                 "does not keep the latest record of each key, which conditions=on requires",
             ));
         }
+    }
+    let raises_lag = policy.min_compaction_lag_ms > replica.cleanup_policy().min_compaction_lag_ms;
+    if raises_lag && replica.state_machine_descriptor().is_some() {
+        let message = "a state machine decides what its log keeps, so min.compaction.lag.ms \
+                       cannot be set";
+        return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
+    }
+    if raises_lag && settings.required_log_version() < COMPACTION_LAG_LOG_VERSION {
+        let message = "min.compaction.lag.ms needs log version 5, because older releases would \
+                       ignore it. Run: quorate quorum upgrade --to 5";
+        return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
     }
     if settings.support_level == ConditionSupport::On && policy.cleanup == Cleanup::Delete {
         let message = "conditions=on and cleanup.policy=delete exclude each other, because \

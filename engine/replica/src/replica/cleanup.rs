@@ -3,7 +3,7 @@
 //! | what is removed | who decides | based on |
 //! |---|---|---|
 //! | old records | the leader | size, timestamps on the majority's clock, or its running time |
-//! | overwritten records | each node | the policy, once the node has caught up with its leader |
+//! | overwritten records | each node | the policy and the records' ages, once it has caught up with its leader |
 //! | tombstones | the leader | its running time since all voters hid the deleted values |
 //!
 //! The leader decides what expires, because another node may have an outdated policy or a wrong
@@ -130,6 +130,12 @@ fn compaction_delay_ms(policy: &CleanupPolicy, state_bytes: u64) -> u64 {
 
 fn tombstone_retention_ms(policy: &CleanupPolicy) -> u64 {
     policy.delete_retention_ms.max(0).unsigned_abs()
+}
+
+/// Returns the time for which compaction leaves new records alone, if the policy has one.
+fn compaction_lag_ms(policy: &CleanupPolicy) -> Option<u64> {
+    let lag_ms = u64::try_from(policy.min_compaction_lag_ms).ok();
+    lag_ms.filter(|ms| *ms > 0 && policy.cleanup == Cleanup::Compact)
 }
 
 /// Returns the age at which the policy removes records or tombstones, if it has such a limit.
@@ -299,7 +305,8 @@ impl Replica {
                 age_ms.unwrap_or(0),
             );
         }
-        if let Some(age_ms) = age_ms.filter(|_| policy.cleanup == Cleanup::Delete) {
+        let retention_ms = age_ms.filter(|_| policy.cleanup == Cleanup::Delete);
+        if let Some(age_ms) = retention_ms.or(compaction_lag_ms(&policy)) {
             ages.commit_timeline
                 .record_sample(committed, ages.total_uptime_ms, age_ms);
         }
@@ -450,6 +457,8 @@ impl Replica {
             Cleanup::Delete => ages.commit_timeline.newest_offset() > self.earliest_offset(),
             _ => self.has_tombstones_below_offset(ages.compaction_timeline.newest_offset()),
         };
+        let awaited_lag_ms = compaction_lag_ms(policy)
+            .filter(|_| self.data_end_offset() > self.first_offset_after_snapshot());
         // A successful write of the ages would wrongly clear the snapshot failure.
         let is_failing = self.is_disk_full() || self.snapshot_failures().reason.is_some();
         let is_unstored =
@@ -457,7 +466,12 @@ impl Replica {
         if is_unstored && policy.cleanup != Cleanup::Compact && !is_failing {
             return true;
         }
-        let Some(age_ms) = age_limit_ms(policy).filter(|_| waits && !is_failing) else {
+        let awaited_ms = age_limit_ms(policy).filter(|_| waits).into_iter();
+        let Some(age_ms) = awaited_ms
+            .chain(awaited_lag_ms)
+            .min()
+            .filter(|_| !is_failing)
+        else {
             self.cleaner.next_ages_persist_at = None;
             return false;
         };
@@ -512,7 +526,7 @@ impl Replica {
         }
         // Compacting up to the leader's log start is safe under any policy.
         let end = if is_current {
-            committed
+            committed.min(self.compactable_end_offset(&policy))
         } else {
             committed.min(self.raft.leader_log_start())
         };
@@ -530,6 +544,21 @@ impl Replica {
         } else {
             plan.with_tombstone_removal_limit(tombstones_end)
         })
+    }
+
+    /// Returns the offset up to which `min.compaction.lag.ms` allows compaction.
+    ///
+    /// The history gives way to appends when space is scarce. It also does not hold back what
+    /// another replica needs, or what all voters have compacted.
+    fn compactable_end_offset(&self, policy: &CleanupPolicy) -> Offset {
+        let Some(lag_ms) = compaction_lag_ms(policy).filter(|_| !self.is_space_scarce()) else {
+            return Offset(i64::MAX);
+        };
+        let ages = &self.cleaner.record_ages;
+        (ages.commit_timeline)
+            .highest_offset_older_than(ages.total_uptime_ms, lag_ms)
+            .max(self.raft.requested_snapshot_end().unwrap_or_default())
+            .max(self.cleaner.known_quorum_compacted_end())
     }
 
     fn plan_retention(

@@ -36,6 +36,7 @@ impl World {
             delete_retention_ms: self.scenario.tombstones_ms,
             retention_bytes,
             retention_ms,
+            min_compaction_lag_ms: 0,
         }
     }
 

@@ -91,6 +91,26 @@ fn idle_log_compacts_and_expires_all_tombstones_except_the_last() {
     }
 }
 
+#[test]
+fn compaction_lag_keeps_overwritten_values_for_its_time_on_every_voter() {
+    let mut quorum = Quorum::new(&[COMPACT, &["min.compaction.lag.ms=120000"]].concat());
+    quorum.put("user", 10);
+    quorum.put("user", 10);
+    quorum.advance_time(100_000);
+    quorum.put("user", 10);
+    quorum.put("user", 0);
+    fill(&mut quorum);
+    quorum.advance_time(15_000);
+    assert_eq!(of_key(&quorum.read(None), "user").len(), 4);
+    quorum.advance_time(45_000);
+    for node in 0..3 {
+        quorum.elect(node);
+        assert_eq!(of_key(&quorum.read(None), "user"), [true, true, false]);
+    }
+    quorum.advance_time(120_000);
+    assert!(!of_key(&quorum.read(None), "user").contains(&true));
+}
+
 /// The slow node simulates an offline observer, whose compaction the voters do not wait for.
 #[test]
 fn deleted_value_does_not_reappear_after_tombstone_expiry_and_a_policy_change() {
