@@ -26,7 +26,7 @@ use quorate_types::{NodeId, Offset};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::DescribeQuorumResponse;
 use quorate_wire::frame::LARGE_FRAME_THRESHOLD_BYTES;
-use quorate_wire::{ApiKey, ListenerKind};
+use quorate_wire::{ApiKey, ListenerKind, RequestSender};
 use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
@@ -108,6 +108,7 @@ pub struct ClientBuilder {
     read_source: ReadSource,
     search: Search,
     security: ClientSecurity,
+    on_behalf_of: Option<RequestSender>,
 }
 
 impl ClientBuilder {
@@ -172,7 +173,7 @@ impl ClientBuilder {
     /// # Errors
     /// Fails if no leader is found before the deadline, or the servers refuse the client.
     pub async fn connect(self) -> Result<Client, ClientError> {
-        Client::from_builder(self).await
+        Client::from_builder(self)?.connected().await
     }
 }
 
@@ -255,10 +256,12 @@ impl Client {
             read_source: ReadSource::default(),
             search: Search::default(),
             security: ClientSecurity::default(),
+            on_behalf_of: None,
         }
     }
 
-    async fn from_builder(settings: ClientBuilder) -> Result<Self, ClientError> {
+    /// Creates a client that has no connection yet.
+    fn from_builder(settings: ClientBuilder) -> Result<Self, ClientError> {
         let ClientBuilder {
             bootstrap,
             kind,
@@ -266,26 +269,31 @@ impl Client {
             read_source,
             search,
             security,
+            on_behalf_of,
         } = settings;
         let bootstrap_addresses = bootstrap?;
         if bootstrap_addresses.is_empty() {
             return Err(ClientError::NoBootstrap);
         }
-        let mut client = Self::new(LeaderDiscovery::new(Settings {
+        Ok(Self::new(LeaderDiscovery::new(Settings {
             dialer: Dialer {
                 dns_lookups: DnsLookups::default(),
                 link: Arc::default(),
                 client_id: options.client_id.clone(),
                 security,
+                on_behalf_of,
             },
             listener_kind: kind,
             options: options.clamp_timeouts(),
             bootstrap_addresses,
             leader_search: search,
             read_source,
-        }));
-        at_leader!(&mut client, |_session| ready(Ok(())))?;
-        Ok(client)
+        })))
+    }
+
+    async fn connected(mut self) -> Result<Self, ClientError> {
+        at_leader!(&mut self, |_session| ready(Ok(())))?;
+        Ok(self)
     }
 
     fn new(discovery: LeaderDiscovery) -> Self {

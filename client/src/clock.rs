@@ -17,9 +17,14 @@ impl BootInstant {
         Self(since_boot.expect("the time since the boot is not negative"))
     }
 
+    /// Returns the time from `earlier` until this instant, or zero if that is later.
+    pub(crate) fn duration_since(self, earlier: Self) -> Duration {
+        self.0.saturating_sub(earlier.0)
+    }
+
     /// Returns the time from now until this instant, or zero if it has passed.
     pub(crate) fn remaining(self) -> Duration {
-        self.0.saturating_sub(Self::now().0)
+        self.duration_since(Self::now())
     }
 }
 

@@ -38,6 +38,8 @@ pub(crate) struct LogCursor {
     undecoded_batches: Bytes,
     /// The offset up to which the last response has everything that the cursor wants.
     scanned_end_offset: Offset,
+    /// The end of the log's data in the last accepted response, or the highest offset before that.
+    pub(crate) last_data_end: Offset,
     /// Whether the last response may lack overwritten values.
     is_compacted: bool,
     /// Whether any response has left out the keys above those that fill a page.
@@ -52,9 +54,9 @@ pub(crate) struct LogCursor {
     replica_lag: Duration,
     /// The log start offset when the cursor began. Only `cleanup.policy=delete` advances the log
     /// start.
-    initial_log_start: Option<Offset>,
+    pub(crate) initial_log_start: Option<Offset>,
     /// The history id of the log that the cursor has read from, or 0.
-    log_history_id: i64,
+    pub(crate) log_history_id: i64,
     fetcher: Fetcher,
 }
 
@@ -68,6 +70,7 @@ impl LogCursor {
             key_prefix: Vec::new(),
             undecoded_batches: Bytes::new(),
             scanned_end_offset: from,
+            last_data_end: Offset(i64::MAX),
             is_compacted: false,
             has_omitted_keys: false,
             continuity: Continuity::new(skips),
@@ -243,6 +246,7 @@ impl LogCursor {
         if is_accepted {
             self.next_fetch.replica_seed = self.replica_seed.filter(|_| !self.needs_confirmation());
             self.log_history_id = fetched.log_history_id;
+            self.last_data_end = fetched.result.high_watermark;
             self.has_omitted_keys |= fetched.has_omitted_keys;
             self.is_compacted = fetched.is_compacted && self.continuity.skips != Skips::Refused;
             self.scanned_end_offset = self.continuity.on_response(&mut self.next_fetch, &fetched);

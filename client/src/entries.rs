@@ -27,9 +27,10 @@ pub type Condition = quorate_format::Condition<Bytes>;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Write {
-    key: Vec<u8>,
-    value: Option<Vec<u8>>,
-    conditions: Vec<(&'static str, Vec<u8>)>,
+    pub(crate) key: Vec<u8>,
+    pub(crate) value: Option<Vec<u8>>,
+    /// The headers of the conditions. A conditional write may also have one with its id.
+    pub(crate) conditions: Vec<(&'static str, Vec<u8>)>,
     ttl: Option<Duration>,
 }
 

@@ -1,8 +1,9 @@
 //! The error type of appends and the key-value API.
 
 use crate::error::ClientError;
+use crate::failed_condition::FailedCondition;
 use crate::sentence::debug_as_display;
-use quorate_format::{BatchError, FailedCondition};
+use quorate_format::BatchError;
 use quorate_types::{ErrorCode, Offset};
 use std::sync::Arc;
 

@@ -93,6 +93,7 @@ mod cursor;
 mod discovery;
 mod entries;
 mod error;
+mod failed_condition;
 mod fetched_batch;
 mod fetcher;
 mod key_error;
@@ -140,13 +141,12 @@ pub use client::watch::{Changes, Watch};
 pub use client::{Client, ClientBuilder, connect};
 pub use entries::{Change, Condition, Entry, Listing, Lookup, Write};
 pub use error::{Address, ClientError};
+pub use failed_condition::FailedCondition;
 pub use key_error::KeyError;
 pub use lock::{Lock, LockOwner, LockOwners, Registration};
 pub use options::ClientOptions;
 pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};
-pub use quorate_format::{
-    BatchBuilder, BatchError, FailedCondition, Header, Headers, NewRecord, Record,
-};
+pub use quorate_format::{BatchBuilder, BatchError, Header, Headers, NewRecord, Record};
 pub use quorate_net::outbound::{OutboundError, UnsupportedVersion};
 pub use quorate_security::{ClientSecurity, Files, SecurityError};
 pub use quorate_types::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};

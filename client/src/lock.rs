@@ -23,6 +23,8 @@ mod fenced_records;
 mod heartbeats;
 mod held;
 mod keys;
+#[cfg(feature = "internal")]
+mod leases;
 mod owner;
 mod registration;
 mod registry;
@@ -31,6 +33,8 @@ mod vacancy;
 mod wakeup;
 
 pub use held::Lock;
+#[cfg(feature = "internal")]
+pub use leases::{GrantedLease, Lease, LeaseRequest};
 pub use owner::{LockOwner, LockOwners};
 pub use registration::Registration;
 

@@ -10,10 +10,10 @@ use crate::stream::Stream;
 use crate::transfer::{LinkEstimate, TransferProgress};
 use quorate_net::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
 use quorate_security::{Channel, ClientSecurity, SecurityError};
-use quorate_types::Offset;
-use quorate_wire::api_versions::ApiVersionsRequest;
+use quorate_types::{ErrorCode, Offset};
+use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use quorate_wire::hints::ClientHints;
-use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, RequestSender};
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
@@ -34,6 +34,8 @@ pub(crate) struct Dialer {
     pub link: Arc<LinkEstimate>,
     pub client_id: String,
     pub security: ClientSecurity,
+    /// The caller for whom a node makes the connections, if it is not their own user.
+    pub on_behalf_of: Option<RequestSender>,
 }
 
 pub(crate) struct Transport {
@@ -67,6 +69,7 @@ impl Transport {
             link,
             client_id,
             security,
+            on_behalf_of,
         } = dialer;
         let connecting = async {
             let stream = connect_first_reachable(address, dns_lookups, limit).await;
@@ -91,6 +94,9 @@ impl Transport {
                 next_correlation_id: 1,
             };
             transport.negotiate_versions().await?;
+            if let Some(caller) = on_behalf_of {
+                transport.delegate(caller, limit).await?;
+            }
             let lifetime_ms = transport.protocol.login_lifetime_ms();
             if lifetime_ms > 0 {
                 let lifetime = Duration::from_millis(lifetime_ms);
@@ -140,15 +146,47 @@ impl Transport {
         limit: Duration,
     ) -> Result<(), ClientError> {
         if self.security.user().is_some() && self.server_hints.committed_offset == Some(Offset(0)) {
-            let request = ApiVersionsRequest {
-                client_software_name: SOFTWARE_NAME.to_owned(),
-                client_software_version: SOFTWARE_VERSION.to_owned(),
-                ..ApiVersionsRequest::default()
-            };
-            let response = self.call(request, limit).await?;
-            self.set_server_hints(ClientHints::from_response(&response));
+            self.fetch_hints(Vec::new(), limit).await?;
         }
         Ok(())
+    }
+
+    /// Makes the server authorize all later requests as `caller`. Fails unless it confirms that,
+    /// because a server that ignores the request would grant the rights of this node instead.
+    async fn delegate(
+        &mut self,
+        caller: &RequestSender,
+        limit: Duration,
+    ) -> Result<(), ClientError> {
+        let error_code = self.fetch_hints(vec![caller.clone()], limit).await?;
+        if self.server_hints.is_delegated {
+            return Ok(());
+        }
+        let error = if error_code.is_none() {
+            io::Error::other("it runs a release before 0.9.0. Finish the upgrade of all nodes")
+        } else {
+            let text = "it does not let this node act for HTTP callers. Allow CLUSTER_ACTION to the \
+                        user as whom nodes connect to client listeners";
+            io::Error::new(io::ErrorKind::InvalidData, text)
+        };
+        let address = self.address.clone();
+        Err(ClientError::Connect { address, error })
+    }
+
+    async fn fetch_hints(
+        &mut self,
+        on_behalf_of: Vec<RequestSender>,
+        limit: Duration,
+    ) -> Result<ErrorCode, ClientError> {
+        let request = ApiVersionsRequest {
+            client_software_name: SOFTWARE_NAME.to_owned(),
+            client_software_version: SOFTWARE_VERSION.to_owned(),
+            on_behalf_of,
+            ..ApiVersionsRequest::default()
+        };
+        let response: ApiVersionsResponse = self.call(request, limit).await?;
+        self.set_server_hints(ClientHints::from_response(&response));
+        Ok(response.error_code)
     }
 
     pub(crate) fn is_closed(&self) -> bool {

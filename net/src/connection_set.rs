@@ -35,6 +35,7 @@ mod responses;
 mod review;
 mod sockets;
 mod starved;
+mod traffic;
 mod waits;
 mod warnings;
 
@@ -345,14 +346,16 @@ impl ConnectionSet {
         let protocol =
             Connection::new(self.listener_kind, self.limits.connection).with_hashing_thread();
         let gate = self.gates.get(listener);
-        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, warnings::peer_ip(&socket)));
+        let address = warnings::peer_address(&socket);
+        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, address.ip()));
         let (security, login, fault) = match entered {
             None => (ConnectionSecurity::default(), None, None),
             Some(Ok((security, login))) => (security, login, None),
             Some(Err(error)) => (ConnectionSecurity::default(), None, Some(error)),
         };
-        let mut open =
-            OpenConnection::new(socket, admission, security, protocol.with_login(login), now);
+        let traffic = self.limits.connections.traffic.add_connection(address);
+        let protocol = protocol.with_login(login);
+        let mut open = OpenConnection::new(socket, admission, security, protocol, traffic, now);
         if self.listener_kind == ListenerKind::Controller {
             open.caller = Caller::Unidentified;
         }

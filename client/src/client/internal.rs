@@ -6,18 +6,23 @@
 mod access;
 mod backup;
 mod batch_stream;
+mod callers;
 mod changes;
 mod history;
 mod lock_keys;
 mod nodes;
+mod positions;
 mod reassignment;
 mod state;
+mod write_ids;
 
 pub use crate::fetched_batch::FetchedBatch;
+pub use crate::lock::{GrantedLease, Lease, LeaseRequest};
 pub use access::access_storage_request;
 pub use batch_stream::{BatchSource, BatchStream, BatchStreamError};
 pub use history::{KeyHistory, PastChange};
 pub use lock_keys::belongs_to_lock;
+pub use positions::{ReadPosition, ResumableReader};
 pub use reassignment::{ReassignmentTracker, format_node_ids};
 
 use crate::TargetInfo;

@@ -44,7 +44,30 @@ impl Client {
         } else {
             WriteClass::Ordered
         };
-        self.pipelines.write(class, append, Instant::now())?.await
+        match self.pipelines.write(class, append, Instant::now())?.await {
+            Err(error) => Err(Box::pin(self.with_failed_key(error)).await),
+            stored => stored,
+        }
+    }
+
+    /// Finds out which of a record's conditions on other keys has failed, by reading those keys.
+    /// Such a condition never holds again, so the key that is named does have another offset.
+    async fn with_failed_key(&self, mut error: KeyError) -> KeyError {
+        if let KeyError::ConditionFailed(failed) = &mut error {
+            for (key, expected) in std::mem::take(&mut failed.candidates) {
+                let Ok(found) = self.get(&key).await else {
+                    break;
+                };
+                let offset = found.entry.map(|entry| entry.offset);
+                if offset != Some(expected) && (failed.key.is_none() || offset == failed.actual) {
+                    failed.key = Some(key);
+                    if offset == failed.actual {
+                        break;
+                    }
+                }
+            }
+        }
+        error
     }
 
     /// Creates an [`Appender`], the fastest way for one task to append a stream of records.
@@ -86,7 +109,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`KeyError::ConditionFailed`] identifies the failed write and the key's actual offset. See
+    /// [`KeyError::ConditionFailed`] names the failed write, its key and the actual offset. See
     /// also [`Self::append`].
     pub async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
         self.encode_and_write(writes.iter().map(Write::size).sum(), || {
@@ -108,9 +131,14 @@ impl Client {
         let reserved = self.pipelines.reserve_encoding_memory(size).await?;
         let mut append = encode()?;
         append.memory_permit = Some(reserved);
-        self.pipelines
+        match self
+            .pipelines
             .write(WriteClass::Keyed, append, began)?
             .await
+        {
+            Err(error) => Err(Box::pin(self.with_failed_key(error)).await),
+            stored => stored,
+        }
     }
 
     /// Sets the value of a key, without a condition.

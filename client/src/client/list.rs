@@ -38,6 +38,7 @@ pub struct ListOptions {
     limit: Option<usize>,
     after_key: Option<Bytes>,
     is_keys_only: bool,
+    bytes_max: Option<usize>,
 }
 
 impl ListOptions {
@@ -58,6 +59,13 @@ impl ListOptions {
         self
     }
 
+    /// Ends a page early, with at least one entry, once its keys and values have `bytes`.
+    #[cfg(feature = "internal")]
+    pub fn bytes_max(mut self, bytes: usize) -> Self {
+        self.bytes_max = Some(bytes);
+        self
+    }
+
     /// Leaves all values empty.
     pub fn keys_only(mut self) -> Self {
         self.is_keys_only = true;
@@ -73,6 +81,11 @@ struct Page<'a> {
     /// The number of changes at which they are merged again, so that memory follows the live keys.
     merge_at_count: usize,
     entries_max: usize,
+    /// The size of the keys and values in `changes`, and the size at which the page is full.
+    bytes: usize,
+    bytes_max: usize,
+    /// Whether `entries_max` was lowered to what fits `bytes_max`.
+    is_cut_by_size: bool,
     /// The key from which entries were dropped for lack of space. The page is complete below it.
     end_key: Option<Bytes>,
     /// Whether a node has left out the keys above those that fill the page.
@@ -87,6 +100,9 @@ impl<'a> Page<'a> {
             changes: Vec::new(),
             merge_at_count: CHANGES_BEFORE_FIRST_MERGE,
             entries_max,
+            bytes: 0,
+            bytes_max: options.bytes_max.unwrap_or(usize::MAX),
+            is_cut_by_size: false,
             end_key: None,
             has_omitted_keys: false,
             has_seen_tombstone: false,
@@ -98,7 +114,8 @@ impl<'a> Page<'a> {
         // before a tombstone makes room again.
         let is_first_tombstone = change.value.is_none() && !self.has_seen_tombstone;
         self.has_seen_tombstone |= is_first_tombstone;
-        if is_first_tombstone && self.is_overfull() || self.changes.len() >= self.merge_at_count {
+        let is_large = self.changes.len() >= self.merge_at_count || self.bytes / 2 > self.bytes_max;
+        if is_first_tombstone && self.is_overfull() || is_large {
             self.merge();
         }
         let is_outside = (self.options.after_key.as_ref()).is_some_and(|after| change.key <= after)
@@ -109,6 +126,7 @@ impl<'a> Page<'a> {
         if self.options.is_keys_only {
             (change.value, change.ttl) = (change.value.map(|_| Bytes::new()), None);
         }
+        self.bytes += size_of_change(&change);
         self.changes.push(change);
     }
 
@@ -128,6 +146,20 @@ impl<'a> Page<'a> {
             is_same_key
         });
         self.changes.retain(|change| change.value.is_some());
+        self.bytes = 0;
+        let fitting = self
+            .changes
+            .iter()
+            .take(self.entries_max)
+            .take_while(|change| {
+                let has_room = self.bytes < self.bytes_max;
+                self.bytes += if has_room { size_of_change(change) } else { 0 };
+                has_room
+            });
+        let fitting_count = fitting.count();
+        if fitting_count < self.changes.len().min(self.entries_max) {
+            (self.entries_max, self.is_cut_by_size) = (fitting_count, true);
+        }
         if self.is_overfull() {
             self.changes.truncate(self.entries_max);
             let after_last = |last: &Change| [&last.key[..], &[0]].concat().into();
@@ -160,6 +192,10 @@ impl<'a> Page<'a> {
             && !self.has_seen_tombstone;
         filter.key_limit = self.entries_max.try_into().ok().filter(|_| may_limit);
     }
+}
+
+fn size_of_change(change: &Change) -> usize {
+    change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
 }
 
 /// Sorts first by the 16 bytes after the keys' common prefix. Those decide most comparisons, which
@@ -233,17 +269,25 @@ impl Client {
         prefix: impl AsRef<[u8]>,
         options: &ListOptions,
     ) -> Result<Listing, KeyError> {
-        let prefix = prefix.as_ref();
+        Ok(self.list_with_cursor(prefix.as_ref(), options).await?.0)
+    }
+
+    /// Lists like [`Self::list_with`], and also returns the cursor that has read the list.
+    pub(super) async fn list_with_cursor(
+        &self,
+        prefix: &[u8],
+        options: &ListOptions,
+    ) -> Result<(Listing, LogCursor), KeyError> {
         // Successive lists share their connections, because they prefer the same replica.
         let seed = self.connector.shared_replica_seed();
         let list = || self.list_once(prefix, options, ReadPriority::Ordinary, seed);
         for _ in 1..LIST_ATTEMPTS_MAX {
             match list().await {
                 Err(KeyError::ListAgain(_)) => {}
-                listed => return Ok(listed?.0),
+                listed => return listed,
             }
         }
-        Ok(list().await?.0)
+        list().await
     }
 
     /// Lists without starting again after an error. An urgent list fetches on a connection of its
@@ -258,13 +302,16 @@ impl Client {
         let limit = options.limit.unwrap_or(usize::MAX);
         // The spare entries replace those that are deleted during the scan.
         let mut entries_max = limit.saturating_add(limit / 16);
+        let mut size_factor = 1usize;
         loop {
             let mut page = Page::new(options, entries_max);
+            page.bytes_max = page.bytes_max.saturating_mul(size_factor);
             let log = self.pipelines.log_offsets(class).await?;
             let mut cursor = LogCursor::for_list(prefix, &log).allow_replicas(replica_seed);
             let end = self.scan(&mut cursor, log, &mut page, class).await?;
             page.merge();
-            let has_more = page.changes.len() + usize::from(page.end_key.is_some()) > limit;
+            let has_more = page.changes.len() + usize::from(page.end_key.is_some()) > limit
+                || page.is_cut_by_size && !page.changes.is_empty();
             if has_more || page.end_key.is_none() {
                 let changes = page.changes.into_iter().take(limit);
                 let entries = changes.filter_map(Change::into_entry).collect();
@@ -276,6 +323,7 @@ impl Client {
                 return Ok((listing, cursor));
             }
             entries_max = entries_max.saturating_add(1).saturating_mul(8);
+            size_factor = size_factor.saturating_mul(2);
         }
     }
 
@@ -376,6 +424,20 @@ mod tests {
         expected.sort_by(|left, right| left.key.cmp(&right.key));
         sort_by_key_stably(&mut sorted);
         assert_eq!(sorted, expected);
+    }
+
+    #[test]
+    fn page_with_a_size_limit_keeps_the_lowest_keys_that_fit() {
+        let options = ListOptions::new();
+        let page = &mut Page::new(&options, 100);
+        page.bytes_max = 8;
+        apply(
+            page,
+            &["d", "b", "e", "a", "c"].map(|key| (key, Some("1234"))),
+        );
+        let keys = Vec::from_iter(page.changes.iter().map(|change| &change.key[..]));
+        assert_eq!(keys, [b"a", b"b"]);
+        assert_eq!(page.end_key.as_deref(), Some(&b"b\0"[..]));
     }
 
     #[test]

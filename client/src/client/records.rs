@@ -53,7 +53,7 @@ pub struct LogRecord {
 }
 
 impl LogRecord {
-    fn from_record(record: &Record) -> Self {
+    pub(super) fn from_record(record: &Record) -> Self {
         let copy = Bytes::copy_from_slice;
         Self {
             offset: record.offset,
@@ -96,8 +96,16 @@ impl Client {
     /// # Errors
     /// Fails if no leader reports the earliest or latest offset before the deadline.
     pub async fn records(&self, start: impl Into<Start>) -> Result<Records, KeyError> {
+        let cursor = self.records_cursor(start.into()).await?;
+        Ok(Records {
+            connector: Arc::clone(&self.connector),
+            cursor: cursor.allow_replicas(self.connector.new_replica_seed()),
+            decoded_records: Buffered::new(),
+        })
+    }
+
+    pub(super) async fn records_cursor(&self, start: Start) -> Result<LogCursor, KeyError> {
         self.connector.require_client_listener(ApiKey::Fetch)?;
-        let start = start.into();
         let from = match start {
             Start::Earliest => self.pipelines.list_offset(OffsetSpec::Earliest).await?,
             Start::Latest => self.pipelines.list_offset(OffsetSpec::Latest).await?,
@@ -107,11 +115,7 @@ impl Client {
             Start::Earliest | Start::At(Offset(0)) => Skips::FROM_START,
             _ => Skips::Refused,
         };
-        Ok(Records {
-            connector: Arc::clone(&self.connector),
-            cursor: LogCursor::new(from, skips).allow_replicas(self.connector.new_replica_seed()),
-            decoded_records: Buffered::new(),
-        })
+        Ok(LogCursor::new(from, skips))
     }
 }
 

@@ -7,7 +7,7 @@
 //! has deleted its heartbeat.
 
 use super::cleanup::{CleanupDuty, Phase};
-use super::keys::{Heartbeat, LockKeys, LockRequest, renewed_key};
+use super::keys::{Heartbeat, LockKeys, LockRequest};
 use super::renewer::RENEWALS_PER_TTL;
 use crate::clock::BootInstant;
 use crate::entries::Condition;
@@ -162,9 +162,8 @@ impl HeartbeatSender {
                 }
             }
         }
-        let write = (self.heartbeat(false).to_write(&self.keys.heartbeat_key))
-            .only_if(self.keys.fencing_condition(claim.fencing_token));
-        self.keys.write(&[write]).await?;
+        let heartbeat = self.heartbeat(false);
+        (self.keys.write_heartbeat(&heartbeat, claim.fencing_token)).await?;
         Ok(Claim {
             sent_at: self.attempted_at,
             ttl: self.request.ttl,
@@ -175,10 +174,7 @@ impl HeartbeatSender {
     /// Renews both keys when that is due, or writes them again if the leader refuses.
     async fn renew(&mut self) -> Result<Claim, KeyError> {
         let (keys, claim) = (&self.keys, self.claim());
-        let pair = vec![
-            renewed_key(&keys.lock_key, claim.fencing_token),
-            renewed_key(&keys.heartbeat_key, claim.fencing_token + 1),
-        ];
+        let pair = keys.renewed_keys(claim.fencing_token);
         let renewer = &keys.registry.renewer;
         let result = (renewer.renew_when_due(pair, claim.ttl, self.attempted_at)).await;
         // After a failure, the next attempt follows in half an interval.

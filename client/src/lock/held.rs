@@ -130,6 +130,13 @@ impl Lock {
         released
     }
 
+    /// Stops the heartbeats without a release, and returns the claim for somebody else to renew.
+    #[cfg(feature = "internal")]
+    pub(super) fn detach(mut self) -> Claim {
+        self.heartbeat_task = None;
+        *self.claim.borrow()
+    }
+
     /// Makes a release wait for the records of the appender that has this tracker.
     pub(crate) fn add_fenced_appender(&self, tracker: &Arc<CommitTracker>) {
         self.fenced_appenders.add(tracker);

@@ -209,6 +209,25 @@ impl LockKeys {
         ]
     }
 
+    /// Writes `heartbeat` if the lock still has `token`.
+    pub(super) async fn write_heartbeat(
+        &self,
+        heartbeat: &Heartbeat<'_>,
+        token: Offset,
+    ) -> Result<(), KeyError> {
+        let write = heartbeat.to_write(&self.heartbeat_key);
+        let fenced = write.only_if(self.fencing_condition(token));
+        self.write(&[fenced]).await.map(drop)
+    }
+
+    /// Returns the two keys that a registration with `token` renews together.
+    pub(super) fn renewed_keys(&self, token: Offset) -> Vec<RenewedKey> {
+        vec![
+            renewed_key(&self.lock_key, token),
+            renewed_key(&self.heartbeat_key, token + 1),
+        ]
+    }
+
     pub(super) async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
         let append = Append::from_writes(writes)?;
         let pipelines = &self.registry.pipelines;

@@ -29,6 +29,7 @@ use super::form::{
 use super::queue::Queue;
 use super::window::SendWindow;
 use crate::error::ClientError;
+use crate::failed_condition::FailedCondition;
 use crate::key_error::KeyError;
 use crate::producer::{DEDUP_WINDOW_BATCHES, Producer};
 use crate::retry::{BACKOFF_MIN, jittered};
@@ -373,9 +374,10 @@ impl WriteLane {
 
     fn on_batch_rejected(&mut self, mut batch: Batch, error: Arc<ClientError>) {
         if let Some(failed) = error.failed_condition() {
+            let failed = FailedCondition::in_batch(failed, &batch.bytes);
             // The rejection is recorded in the log, so it covers all attempts.
             for call in self.release_producer(batch) {
-                call.finish(Err(KeyError::ConditionFailed(failed)));
+                call.finish(Err(KeyError::ConditionFailed(failed.clone())));
             }
             return self.mark_sequence_broken(error);
         }

@@ -152,8 +152,8 @@ pub fn parse_endpoint(text: &str) -> Result<Endpoint, ValueFault> {
     Ok(Endpoint { host, port })
 }
 
-/// Parses the admin listener's `host:port`. Port 0 selects any free port, and `none` disables the
-/// listener.
+/// Parses the `host:port` of the admin listener or the HTTP listener. Port 0 selects any free port,
+/// and `none` disables the listener.
 ///
 /// # Errors
 /// Fails like [`parse_endpoint`], except that port 0 is allowed.

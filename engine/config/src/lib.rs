@@ -205,6 +205,8 @@ pub struct ServerConfig {
     pub admin_listener: Option<Endpoint>,
     /// Whether the admin listener was configured explicitly.
     pub is_admin_listener_explicit: bool,
+    /// The address of the HTTP API, or `None` if it is off (`http.listener`).
+    pub http_listener: Option<Endpoint>,
     /// The latency above which a commit is logged as slow, or 0 to disable this (`commit.slow.ms`).
     pub commit_slow_ms: u64,
     /// The TLS, authentication and authorization settings.
@@ -301,7 +303,7 @@ impl ServerConfig {
     #[must_use]
     pub fn own_host_names(&self) -> Vec<String> {
         let listeners = self.security.listeners.iter().map(|it| &it.advertised);
-        let hosts = listeners.chain(&self.admin_listener);
+        let hosts = (listeners.chain(&self.admin_listener)).chain(&self.http_listener);
         let mut names = Vec::from_iter(hosts.map(|endpoint| endpoint.host.to_string()));
         names.extend(self.security.host_names.iter().cloned());
         names.push(host_name());

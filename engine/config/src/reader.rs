@@ -218,6 +218,7 @@ impl Reader<'_> {
             connection_idle_ms: self.int(&keys::CONNECTION_IDLE),
             admin_listener: self.parse(&keys::ADMIN_LISTENER, endpoints::parse_admin_listener),
             is_admin_listener_explicit: self.is_set(&keys::ADMIN_LISTENER),
+            http_listener: self.parse(&keys::HTTP_LISTENER, endpoints::parse_admin_listener),
             commit_slow_ms: self.int(&keys::COMMIT_SLOW),
             security: basics.security,
         }

@@ -87,6 +87,8 @@ pub(super) fn read_security(
         secret_file: None,
         host_names: faults.value_or_default(host_names).unwrap_or_default(),
         is_insecure: is_insecure || !has_own_choice && exposure::is_insecure_by_variable(),
+        has_http_listener: (values.explicit_entry(&keys::HTTP_LISTENER))
+            .is_some_and(|entry| entry.value.trim() != "none"),
     };
     faults.ok_or_record(secret::apply_secret(values, &mut settings, rules_file));
     settings

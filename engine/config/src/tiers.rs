@@ -27,6 +27,7 @@ Most installations need only these settings. The flags of `quorate start` cover 
         &keys::LISTENERS,
         &keys::ADVERTISED_LISTENERS,
         &keys::ADMIN_LISTENER,
+        &keys::HTTP_LISTENER,
         &keys::QUORUM_NAME,
         &keys::RACK,
         &keys::TOPIC_NAME,

@@ -37,6 +37,7 @@ mod snapshot;
 mod start;
 mod suggest;
 mod tail;
+mod top;
 mod transfer;
 mod voters;
 
@@ -123,6 +124,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Recover(args) => return recover::run(&args),
         Command::Key(command) => return keys::run(&command),
         Command::History(args) => return history::run(&args),
+        Command::Top(args) => return top::run(&args),
         Command::Import(args) => return import::run(&args),
         Command::Lock(args) => return lock::run(&args),
         Command::LockedProcess { parent, command } => {

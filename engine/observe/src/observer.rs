@@ -249,6 +249,8 @@ impl Observer {
     pub fn publish_readers(&self, readers: &ReaderStats) {
         self.reader_metrics.count.set_size(readers.reader_count());
         self.reader_metrics.sent_bytes.set(readers.sent_bytes());
+        let counters = self.reader_metrics.requests.iter();
+        (counters.zip(readers.read_counts())).for_each(|(counter, count)| counter.set(count));
     }
 
     /// Finishes a full iteration by publishing its metrics and checking for problems. The iteration

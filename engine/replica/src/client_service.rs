@@ -72,7 +72,7 @@ use quorate_raft::{ErrorCode, Instant, Offset, Role};
 use quorate_security::{SecurityError, answer_without_security};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
-pub use reader_stats::ReaderStats;
+pub use reader_stats::{READ_KINDS, ReaderStats};
 use std::sync::Arc;
 use unknown_topics::UnknownTopicLogger;
 use waiting::Waiting;
@@ -482,6 +482,7 @@ fn dispatch_request(
     let origin = requester.origin;
     let replica = &*cx.replica;
     let changes = &mut waiting.changes;
+    waiting.readers.stats.count_read(&request);
     let response: ApiResponse = match request {
         ApiRequest::Fetch(request) => return waiting.readers.handle_fetch(cx, requester, &request),
         ApiRequest::ListOffsets(request) => {
@@ -566,8 +567,10 @@ fn dispatch_request(
             ErrorCode::INVALID_REQUEST,
             "the node does not measure its speed",
         ),
-        // Quorate has no client quotas.
-        ApiRequest::DescribeClientQuotas(_) => ApiResponse::empty(request.api()),
+        // Quorate has no client quotas. Traffic is reported by the connections, if there are any.
+        ApiRequest::DescribeClientQuotas(_) | ApiRequest::DescribeTraffic(_) => {
+            ApiResponse::empty(request.api())
+        }
         // On a node with users or ACL rules, access control has already responded.
         ApiRequest::DescribeAcls(_) | ApiRequest::DescribeUserScramCredentials(_) => {
             answer_without_security(&request)

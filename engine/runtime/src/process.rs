@@ -2,12 +2,14 @@
 
 use quorate_observe::metrics::{LogQueue, RaftMetrics};
 use quorate_ring::Waker;
+use quorate_security::Gate;
 use std::io;
+use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Hooks into the host process, which owns signals, resource limits and logging. A node calls each
-/// method once during startup, except for `log_queue`.
+/// method once during startup, except for `log_queue`, and `serve_http` if it has no such listener.
 pub trait Process: Send + 'static {
     /// Gives the process the node's stop and reload controls, after the startup checks have passed.
     ///
@@ -20,6 +22,15 @@ pub trait Process: Send + 'static {
 
     /// Notifies the process that the log is open, so that any shutdown must now be graceful.
     fn on_log_open(&mut self);
+
+    /// Hands over the sockets of `http.listener`, once the client listeners accept connections.
+    /// `gate` is that of the first one.
+    ///
+    /// # Errors
+    /// An error aborts startup.
+    fn serve_http(&mut self, _sockets: Vec<TcpListener>, _gate: Gate) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Keeps all other threads off these CPUs.
     fn reserve_cpus(&mut self, cpus: &[usize]);

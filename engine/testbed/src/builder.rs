@@ -1,7 +1,7 @@
 //! The builder that configures, formats and starts a test quorum. See [`Voters::of`].
 
 use crate::machine::{
-    ADMIN_OR_RELAY_PORT_OFFSET, MachineLock, PEER_PORT_OFFSET, PortBlock,
+    ADMIN_OR_RELAY_PORT_OFFSET, HTTP_PORT_OFFSET, MachineLock, PEER_PORT_OFFSET, PortBlock,
     needs_file_system_override,
 };
 use crate::network::Network;
@@ -69,6 +69,7 @@ impl Voters {
             custom_node_commands: Vec::new(),
             acquire_machine_lock: None,
             uses_ports_of_fixtures: false,
+            has_http: false,
         }
     }
 
@@ -104,6 +105,7 @@ pub struct VotersBuilder {
     cluster_id: String,
     flush_method: String,
     network: Option<Network>,
+    has_http: bool,
     /// Additional settings, each with the node it applies to. `None` means all nodes.
     settings: Vec<(Option<NodeId>, String)>,
     command_hook: Option<CommandHook>,
@@ -113,6 +115,13 @@ pub struct VotersBuilder {
 }
 
 impl VotersBuilder {
+    /// Gives each node an HTTP API.
+    #[must_use]
+    pub fn http(mut self) -> Self {
+        self.has_http = true;
+        self
+    }
+
     /// Uses `quorate format`, `quorate server` and fixed voters instead of `quorate start`.
     #[must_use]
     pub fn preformatted_static_voters(mut self) -> Self {
@@ -306,6 +315,12 @@ impl VotersBuilder {
             let servers = Vec::from_iter((1..=NodeId::from(self.voters)).map(address)).join(",");
             settings.set("controller.quorum.voters=")?;
             settings.set(&format!("controller.quorum.bootstrap.servers={servers}"))?;
+        }
+        if self.has_http {
+            settings.set(&format!(
+                "http.listener=127.0.0.1:{}",
+                client + HTTP_PORT_OFFSET
+            ))?;
         }
         for (key, value) in self.failure_detection.settings() {
             settings.set(&format!("{key}={value}"))?;

@@ -3,6 +3,7 @@
 use crate::WAIT_TIMEOUT;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,18 +29,25 @@ pub fn get(address: &str, path: &str) -> io::Result<HttpResponse> {
 /// # Errors
 /// Returns an error if the connection fails, or the peer is silent for [`WAIT_TIMEOUT`].
 pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<HttpResponse> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
-    stream.set_write_timeout(Some(WAIT_TIMEOUT))?;
-    stream.write_all(bytes)?;
-    let text = read_response(&mut stream)?;
-    let text = String::from_utf8_lossy(&text);
+    let text = exchange_raw(address, bytes, WAIT_TIMEOUT)?;
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
     Ok(HttpResponse {
         status: status.unwrap_or(0),
         body: body.to_owned(),
     })
+}
+
+/// Works like [`exchange`], but returns the whole response.
+///
+/// # Errors
+/// Returns an error if the connection fails, or the peer is silent for `timeout`.
+pub fn exchange_raw(address: &str, bytes: &[u8], timeout: Duration) -> io::Result<String> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))?;
+    stream.write_all(bytes)?;
+    Ok(String::from_utf8_lossy(&read_response(&mut stream)?).into_owned())
 }
 
 /// Reads one response. It honors `Content-Length`, because some servers keep the connection open.

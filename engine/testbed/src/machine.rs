@@ -16,6 +16,9 @@ use std::sync::{Arc, Weak};
 use std::thread::{available_parallelism, sleep};
 use std::time::Duration;
 
+/// The offset from a node's client port to the port of its HTTP API, if it has one.
+pub(crate) const HTTP_PORT_OFFSET: u16 = 50;
+
 /// The offset from a node's client port to its controller port.
 pub(crate) const PEER_PORT_OFFSET: u16 = 100;
 
@@ -110,8 +113,8 @@ impl MachineLock {
 
 /// A range of 200 ports, reserved for one cluster until this value is dropped.
 ///
-/// The layout matches `quorate dev`: client ports start at the base port, controller ports at
-/// offset 100, and admin ports at offset 150.
+/// The layout matches `quorate dev`: client ports start at the base port, HTTP ports at offset 50,
+/// controller ports at offset 100, and admin ports at offset 150.
 pub struct PortBlock {
     base: u16,
     _lock_file: File,
@@ -156,8 +159,13 @@ impl PortBlock {
             return Ok(None);
         }
         let base = FIRST_PORT + number * PORTS_PER_BLOCK;
-        let starts =
-            [0, PEER_PORT_OFFSET, ADMIN_OR_RELAY_PORT_OFFSET].map(|distance| base + distance);
+        let starts = [
+            0,
+            HTTP_PORT_OFFSET,
+            PEER_PORT_OFFSET,
+            ADMIN_OR_RELAY_PORT_OFFSET,
+        ]
+        .map(|distance| base + distance);
         let mut ports = starts
             .into_iter()
             .flat_map(|start| start..start + NODES_MAX)

@@ -134,6 +134,13 @@ impl Voters {
         address.unwrap_or_default().to_owned()
     }
 
+    /// Returns the `HOST:PORT` of a node's HTTP API. See [`VotersBuilder::http`](crate::VotersBuilder::http).
+    #[must_use]
+    pub fn http_address(&self, id: NodeId) -> String {
+        let address = self.node(id).settings.get("http.listener");
+        address.expect("the node has an HTTP listener").to_owned()
+    }
+
     /// Returns the voters' client addresses as a comma-separated list of bootstrap servers.
     #[must_use]
     pub fn bootstrap(&self) -> String {

@@ -1,6 +1,7 @@
 //! Server-side security. All event loops of a node share its state through [`Guard`].
 
 mod authorizer;
+mod callers;
 pub mod change;
 mod connection;
 mod enforcing;
@@ -23,6 +24,7 @@ mod unsecured;
 mod unswitched;
 mod user_list;
 
+pub use callers::{Caller, CallerRefusal};
 pub use change::Change;
 pub use connection::{ConnectionSecurity, Verdict};
 pub use guard::{Gate, Guard};

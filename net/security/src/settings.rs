@@ -100,6 +100,8 @@ pub struct NodeSettings {
     pub host_names: Vec<String>,
     /// Whether listeners may admit anyone on the network (`quorate.insecure`).
     pub is_insecure: bool,
+    /// Whether the node serves HTTP callers, by the rules of its first client listener.
+    pub has_http_listener: bool,
 }
 
 /// Omits the setting values, which contain secrets.

@@ -9,6 +9,7 @@
 //! reconnect and repeat its request. The policies that pause or close connections are in
 //! `starved.rs` and `pressure.rs`.
 
+use super::traffic::TrafficTable;
 use quorate_wire::ApiResponse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,6 +23,7 @@ pub struct ConnectionCount {
     open_connections: AtomicUsize,
     over_limit_connections: AtomicUsize,
     max: usize,
+    pub(super) traffic: Arc<TrafficTable>,
 }
 
 impl ConnectionCount {
@@ -34,6 +36,7 @@ impl ConnectionCount {
             open_connections,
             over_limit_connections,
             max,
+            traffic: Arc::default(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! The state and memory accounting of one accepted connection.
 
 use super::callers::Caller;
+use super::traffic::TrafficMeter;
 use super::warnings::peer_ip;
 use super::{RECEIVE_BUFFER_BYTES_MIN, SHARE_BYTES};
 use crate::{Connection, Inbound, Slot};
@@ -35,6 +36,7 @@ pub(super) struct OpenConnection {
     /// The connection's principal, permissions and TLS state.
     pub(super) security: ConnectionSecurity,
     pub(super) protocol_state: Connection,
+    pub(super) traffic: TrafficMeter,
     /// The reusable receive buffer, or `None` while a receive is using it. Large frames are
     /// received into their own buffer instead.
     pub(super) receive_buffer: Option<Vec<u8>>,
@@ -105,6 +107,7 @@ impl OpenConnection {
         limit_status: ConnectionLimitStatus,
         security: ConnectionSecurity,
         protocol_state: Connection,
+        traffic: TrafficMeter,
         now: Instant,
     ) -> Self {
         Self {
@@ -113,6 +116,7 @@ impl OpenConnection {
             socket: Arc::new(socket),
             security,
             protocol_state,
+            traffic,
             accepted_at: now,
             receive_buffer: Some(Vec::with_capacity(RECEIVE_BUFFER_BYTES_MIN)),
             is_receiving: false,

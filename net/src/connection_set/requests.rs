@@ -21,7 +21,7 @@ enum Rejection {
     OverLimit,
     /// The sender is an observer, for which the controller listener has no regular slot.
     ObserverOverLimit,
-    /// Access control responds to the request itself.
+    /// Access control or the connection set responds to the request itself.
     Answered(Box<ApiResponse>),
     /// Access control closes the connection, and may give a reason for the log.
     Unauthorized(Option<SecurityError>),
@@ -104,8 +104,14 @@ impl ConnectionSet {
             return Err(Rejection::OverLimit);
         }
         open.partial_request_wait_ns = 0;
-        open.authorize(self.now, cache)?;
+        let authorized = open.authorize(self.now, cache);
         let inbound = &mut cache.last_request;
+        open.count_request(inbound);
+        authorized?;
+        if let ApiRequest::DescribeTraffic(request) = &inbound.request {
+            let report = self.limits.connections.traffic.report(request.requests_min);
+            return Err(Rejection::Answered(Box::new(report.into())));
+        }
         if self.admitted_nodes.is_limited()
             && let Some(refusal) = self.admitted_nodes.refusal(&self.known_voters, inbound)
         {
@@ -219,6 +225,18 @@ impl OpenConnection {
             Verdict::Answer(_) if self.keep_allowed_groups(now, cache) => Ok(()),
             Verdict::Answer(response) => Err(Rejection::Answered(response)),
             Verdict::HangUp(error) => Err(Rejection::Unauthorized(error)),
+        }
+    }
+
+    /// Counts a request, also a denied one. The first after the handshake names the client.
+    #[inline(always)]
+    fn count_request(&mut self, inbound: &Inbound) {
+        self.traffic.counters.requests.add(1);
+        if !self.traffic.is_named && !matches!(inbound.request, ApiRequest::ApiVersions(_)) {
+            let user = self.security.forwarded_identity();
+            let user = user.map(|sender| (sender.principal, sender.host));
+            let client_id = inbound.header.client_id.as_deref();
+            self.traffic.set_name(user, client_id.unwrap_or_default());
         }
     }
 

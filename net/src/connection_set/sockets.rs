@@ -41,6 +41,7 @@ impl ConnectionSet {
                 open.last_active_at = now;
                 open.last_received_at = now;
                 self.received_bytes += count as u64;
+                open.traffic.counters.received_bytes.add(count);
                 if open.protocol_state.is_request_arriving() {
                     open.partial_request_wait_ns +=
                         now.0.saturating_sub(open.receive_submitted_at.0);
@@ -92,6 +93,7 @@ impl ConnectionSet {
                 open.last_active_at = now;
                 open.last_send_progress_at = now;
                 self.sent_bytes += count as u64;
+                open.traffic.counters.sent_bytes.add(count);
                 open.undelivered_bytes += count;
                 if buf.is_empty() {
                     open.protocol_state.on_vectored_bytes_sent(count);

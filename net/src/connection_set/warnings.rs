@@ -104,10 +104,15 @@ impl WarningThrottles {
 
 /// Returns the peer's IP address, or `0.0.0.0` if it is unavailable.
 pub(super) fn peer_ip(socket: impl AsFd) -> IpAddr {
+    peer_address(socket).ip()
+}
+
+/// Returns the address of [`peer_ip`] with its port.
+pub(super) fn peer_address(socket: impl AsFd) -> SocketAddr {
     let name = rustix::net::getpeername(socket).ok().flatten();
     let address = name.and_then(|name| SocketAddr::try_from(name).ok());
-    address.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |address| {
-        address.ip().to_canonical()
+    address.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), |address| {
+        (address.ip().to_canonical(), address.port()).into()
     })
 }
 

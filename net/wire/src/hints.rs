@@ -12,6 +12,7 @@ pub const SOFTWARE_NAME: &str = "quorate";
 
 const MERGE_APPENDS_HINT_NAME: &str = "quorate.merge";
 const TTL_HINT_NAME: &str = "quorate.ttl";
+const DELEGATION_HINT_NAME: &str = "quorate.delegated";
 const COMMITTED_OFFSET_HINT_PREFIX: &str = "quorate.committed@";
 const RUNNING_MS_HINT_PREFIX: &str = "quorate.running@";
 const CLOSE_REASON_HINT_PREFIX: &str = "quorate.notice@";
@@ -23,6 +24,8 @@ pub struct ClientHints {
     pub may_merge_appends: bool,
     /// Whether the node honours or refuses a TTL header. Releases up to 0.7.0 ignore the header.
     pub checks_ttls: bool,
+    /// Whether the node has honoured the request's `on_behalf_of`. Releases up to 0.8.0 ignore it.
+    pub is_delegated: bool,
     /// A committed offset, or 0 if the client may not know one. It is set if the node checks
     /// floors.
     pub committed_offset: Option<Offset>,
@@ -46,6 +49,7 @@ impl ClientHints {
             self.may_merge_appends
                 .then(|| MERGE_APPENDS_HINT_NAME.to_owned()),
             self.checks_ttls.then(|| TTL_HINT_NAME.to_owned()),
+            self.is_delegated.then(|| DELEGATION_HINT_NAME.to_owned()),
             self.committed_offset
                 .map(|offset| format!("{COMMITTED_OFFSET_HINT_PREFIX}{offset}")),
             (self.running_ms).map(|ms| format!("{RUNNING_MS_HINT_PREFIX}{ms}")),
@@ -70,6 +74,7 @@ impl ClientHints {
         Self {
             may_merge_appends: value(MERGE_APPENDS_HINT_NAME) == Some(""),
             checks_ttls: value(TTL_HINT_NAME) == Some(""),
+            is_delegated: value(DELEGATION_HINT_NAME) == Some(""),
             committed_offset: value(COMMITTED_OFFSET_HINT_PREFIX)
                 .and_then(|text| text.parse().ok()),
             running_ms: value(RUNNING_MS_HINT_PREFIX).and_then(|text| text.parse().ok()),

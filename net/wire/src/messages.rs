@@ -33,6 +33,7 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_quorum;
 pub mod describe_topic_partitions;
+pub mod describe_traffic;
 pub mod describe_user_scram_credentials;
 pub mod elect_leaders;
 pub mod end_quorum_epoch;
@@ -281,6 +282,12 @@ macro_rules! api_table {
             /// Reads a state machine's snapshot and log for a backup. A Quorate extension.
             FetchState = 16003, fetch_state::{FetchStateRequest, FetchStateResponse},
                 0..=0, 0, BOTH_LISTENERS, topic_permission(Read), TOPIC_AUTH_ERROR code_and_message;
+            /// Reports the requests and bytes of a node's clients. A Quorate extension.
+            DescribeTraffic = 16004, describe_traffic::{
+                DescribeTrafficRequest, DescribeTrafficResponse
+            },
+                0..=0, 0, CLIENT_LISTENER,
+                cluster_permission(Describe), CLUSTER_AUTH_ERROR code_and_message;
         }
     };
 }

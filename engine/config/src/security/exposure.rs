@@ -4,6 +4,7 @@
 //! the machine, so it needs no protection.
 
 use crate::{Listener, ServerConfig, keys};
+use quorate_wire::ListenerKind;
 use std::net::{IpAddr, ToSocketAddrs};
 
 /// The variable with which any kind of node opts out. Release 0.8.0 ignores it, so it can be set
@@ -37,6 +38,12 @@ pub enum Exposure {
         keys::AUTHORIZER.name
     )]
     LoginsWithoutAcls,
+    /// HTTP callers would send their passwords over the network without TLS.
+    #[error(
+        "http.listener would take passwords from the network without TLS, because the listener \
+         {0} does not encrypt"
+    )]
+    HttpPasswordsWithoutTls(String),
 }
 
 /// Returns whether the environment of this process has the opt-out.
@@ -98,6 +105,22 @@ impl ServerConfig {
             }
             has_network_login |= settings.protocol.has_login();
         }
+        let mut listeners = security.listeners.iter();
+        if let Some(address) =
+            (self.http_listener.as_ref()).filter(|it| !is_loopback_host(&it.host))
+            && let Some(settings) = listeners.find(|one| one.kind == ListenerKind::Client)
+        {
+            if security.admits_anyone(settings) {
+                return Err(Exposure::OpenListener {
+                    name: "for HTTP".to_owned(),
+                    address: address.to_string(),
+                });
+            }
+            if !settings.protocol.is_encrypted() {
+                return Err(Exposure::HttpPasswordsWithoutTls(settings.name.clone()));
+            }
+            has_network_login |= settings.protocol.has_login();
+        }
         if has_network_login && security.rules_file.is_none() {
             return Err(Exposure::LoginsWithoutAcls);
         }
@@ -131,6 +154,7 @@ mod tests {
             Ok(()) => "closed".to_owned(),
             Err(Exposure::OpenListener { name, .. } | Exposure::ExemptFromSecret(name)) => name,
             Err(Exposure::LoginsWithoutAcls) => "ACLs".to_owned(),
+            Err(Exposure::HttpPasswordsWithoutTls(_)) => "HTTP".to_owned(),
         }
     }
 

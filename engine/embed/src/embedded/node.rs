@@ -61,6 +61,11 @@ impl<S: StateMachine> Node<S> {
         let admitted_nodes = config.admits_only_voters.then(Vec::new);
         let setup = config.load_and_validate().map_err(StartError::other)?;
         let server = &setup.server_config;
+        if server.http_listener.is_some() {
+            return Err(StartError::other(
+                "only the `quorate` server has an HTTP API. Remove the key http.listener",
+            ));
+        }
         server.check_closed_to_network().map_err(|exposure| {
             StartError::other(format!(
                 "{exposure}. Give all nodes the same Config::secret, or call Config::insecure on a \

@@ -17,7 +17,7 @@ pub(super) use keys::KeyCommand;
 use quorum_address::parse_addresses;
 pub(super) use quorum_address::{Access, Bootstrap, BootstrapAddresses, Credentials, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
-pub(super) use scripts::{HistoryArgs, ImportArgs, LockArgs};
+pub(super) use scripts::{HistoryArgs, ImportArgs, LockArgs, TopArgs, TopOrder};
 pub(super) use secret::SecretCommand;
 pub(super) use security::{
     AclCommand, AddUserArgs, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
@@ -115,6 +115,8 @@ pub(super) enum Command {
     Key(KeyCommand),
     /// Print the changes of a key that the log still has
     History(HistoryArgs),
+    /// Show the users and connections with the most requests and bytes
+    Top(TopArgs),
     /// Store the keys that `quorate list --json` has printed, and print their number
     Import(ImportArgs),
     /// Run a command while holding a lock
@@ -208,6 +210,7 @@ impl Command {
             }),
             Self::Key(command) => Some(&command.common_args().quorum.access),
             Self::History(args) => Some(&args.shared.quorum.access),
+            Self::Top(args) => Some(&args.shared.quorum.access),
             Self::Import(args) => Some(&args.quorum.access),
             Self::Lock(args) => Some(&args.quorum.access),
             Self::Append(args) => Some(&args.quorum.access),
@@ -286,8 +289,9 @@ pub(super) enum LogCommand {
 The first run creates the quorum in DIR, and later runs reuse its data. Ctrl-C or SIGTERM stops all
 voters gracefully. A voter that is killed stays down until you restart it with --only.
 
-All voters listen on 127.0.0.1. By default, voter 1 uses port 9092 for clients, 9192 for peers and
-9242 for its status page. Each further voter adds 1 to these ports, and --base-port shifts them all.
+All voters listen on 127.0.0.1. By default, voter 1 uses port 9092 for clients, 9142 for HTTP, 9192
+for peers and 9242 for its status page. Each further voter adds 1 to these ports, and --base-port
+shifts them all.
 
 Voter K keeps its data, server.properties and log.txt in DIR/voter-K. Unless it runs with --only,
 its process id is in the file pid there. Any file system is accepted, with a warning if it may lose
@@ -522,7 +526,8 @@ fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
 #[command(after_help = "\
 The setting cleanup.policy selects which records the log retains. With keep, the default, it retains
 all records. With compact, it retains the latest record of each key, and a record without a value
-deletes its key. With delete, old records expire according to retention.bytes and retention.ms.
+deletes its key. Older records stay for min.compaction.lag.ms, so that `quorate history` shows them.
+With delete, old records expire according to retention.bytes and retention.ms.
 
 The setting conditions=on enables conditional writes and reads by key, and cannot be combined with
 cleanup.policy=delete. All voters must be running when it is first enabled, and Kafka cannot read

@@ -86,6 +86,7 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
              port",
             match &*name {
                 "CLIENT" => "--listen",
+                "HTTP" => "--http",
                 "CONTROLLER" => "this node's entry in --voters, or --listen-peers",
                 _ => "listeners",
             }
@@ -119,6 +120,9 @@ pub(super) fn build_config(args: &StartArgs) -> Result<ServerConfig, String> {
     keys.set_dir(args.dir.as_deref())?;
     if let Some(topic) = &args.topic {
         keys.set_from_flag("--topic", &keys::TOPIC_NAME, topic)?;
+    }
+    if let Some(address) = &args.http {
+        keys.set_from_flag("--http", &keys::HTTP_LISTENER, &address.to_string())?;
     }
     if let Some(file) = &args.secret {
         // The flag wins, because a shell may have the variable for its commands.

@@ -19,6 +19,7 @@ use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
 use quorate_config::{ServerConfig, meta_properties, uuid};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{LockError, check_trial_dir, lock_dir, switch_copy_on_write_off};
+use quorate_wire::ListenerKind;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -53,6 +54,21 @@ impl VoterSpec {
     pub(super) fn status_page_url(&self) -> Option<String> {
         let listener = self.config.admin_listener.as_ref();
         listener.map(|endpoint| format!("http://{endpoint}/"))
+    }
+
+    /// Returns the URL of the voter's HTTP API, if it has one.
+    pub(super) fn http_url(&self) -> Option<String> {
+        let mut listeners = self.config.security.listeners.iter();
+        let clients = listeners.find(|listener| listener.kind == ListenerKind::Client)?;
+        let scheme = if clients.protocol.is_encrypted() {
+            "https"
+        } else {
+            "http"
+        };
+        Some(format!(
+            "{scheme}://{}",
+            self.config.http_listener.as_ref()?
+        ))
     }
 
     /// Returns the path of the file that receives the voter's log messages.
@@ -390,7 +406,7 @@ fn voter_ids(dir: &Path) -> Result<Vec<NodeId>, DevError> {
 }
 
 /// Regenerates the configuration files if the base port changed, the directory moved, or they
-/// predate admin listeners. Fails if an edited file would have to change.
+/// lack a newer listener. Fails if an edited file would have to change.
 fn regenerate_configs(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<(), DevError> {
     let Some(first) = ids.first() else {
         return Ok(());

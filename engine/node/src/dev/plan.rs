@@ -8,11 +8,13 @@ use quorate_config::ServerConfig;
 use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, PathBuf};
 
+/// The offset from a voter's client port to the port of its HTTP API.
+const HTTP_PORT_OFFSET: u16 = 50;
 /// The offset from a voter's client port to its peer port.
 pub(super) const PEER_PORT_OFFSET: u16 = 100;
 /// The offset from a voter's client port to its admin port.
 const ADMIN_PORT_OFFSET: u16 = 150;
-/// The highest voter ID, chosen so that the client, peer and admin port ranges do not overlap.
+/// The highest voter ID, chosen so that the ranges of these ports do not overlap.
 pub(super) const VOTER_ID_MAX: NodeId = 49;
 
 /// The inputs from which a voter's configuration file is generated.
@@ -70,6 +72,13 @@ impl ConfigTemplate {
 
     /// Generates the contents of voter `id`'s `server.properties`.
     pub(super) fn render_properties(&self, id: NodeId) -> Result<String, DevError> {
+        let http_port = self.client_port(id) + HTTP_PORT_OFFSET;
+        let rest = self.render_without_http_listener(id)?;
+        Ok(format!("{rest}http.listener=127.0.0.1:{http_port}\n"))
+    }
+
+    /// Generates the configuration of release 0.8.0.
+    fn render_without_http_listener(&self, id: NodeId) -> Result<String, DevError> {
         let admin_port = self.client_port(id) + ADMIN_PORT_OFFSET;
         let rest = self.render_without_admin_listener(id)?;
         let secured = if self.is_secure {
@@ -120,10 +129,9 @@ impl ConfigTemplate {
 
     /// Returns whether `text` is an unedited generated configuration for voter `id`.
     pub(super) fn is_unedited(&self, id: NodeId, text: &str) -> Result<bool, DevError> {
-        Ok(
-            text == self.render_properties(id)?
-                || text == self.render_without_admin_listener(id)?,
-        )
+        Ok(text == self.render_properties(id)?
+            || text == self.render_without_http_listener(id)?
+            || text == self.render_without_admin_listener(id)?)
     }
 
     fn client_port(&self, id: NodeId) -> u16 {

@@ -11,7 +11,13 @@ use std::path::Path;
 const SETTINGS_HEADER_LINE: &str = "# The settings of --set and --topic.";
 
 /// The beginnings of the keys that `quorate quorum policy` changes.
-const POLICY_KEY_PREFIXES: [&str; 4] = ["cleanup.", "retention.", "delete.", "conditions"];
+const POLICY_KEY_PREFIXES: [&str; 5] = [
+    "cleanup.",
+    "retention.",
+    "delete.",
+    "min.compaction.",
+    "conditions",
+];
 
 /// A configuration key with its value.
 pub(super) type Setting = (String, String);

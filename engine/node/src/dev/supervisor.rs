@@ -53,6 +53,8 @@ struct VoterJson {
     peer_address: String,
     /// The URL of the voter's status page, or null if it has no admin listener.
     admin_address: Option<String>,
+    /// The URL of the voter's HTTP API, or null if it has none.
+    http_address: Option<String>,
     pid: u32,
     dir: PathBuf,
 }
@@ -182,11 +184,12 @@ impl Supervisor {
         }
         let row = |row: &VoterRow| {
             format!(
-                "{}: clients {}, peers {}, page {}",
+                "{}: clients {}, peers {}, page {}, http {}",
                 describe_node(row.id, self.status.as_ref()),
                 row.address,
                 row.peer_address,
-                row.status_page_url
+                row.status_page_url,
+                row.http_url
             )
         };
         let rows: Vec<_> = self.table_rows.iter().map(row).collect();
@@ -287,6 +290,7 @@ impl Supervisor {
             address: row.address.clone(),
             peer_address: row.peer_address.clone(),
             admin_address: voter.spec.status_page_url(),
+            http_address: voter.spec.http_url(),
             pid: voter.pid(),
             dir: voter.spec.dir.clone(),
         };
@@ -486,6 +490,7 @@ fn voter_table_row(voter: &VoterSpec) -> VoterRow {
             .map_or("-".into(), ToString::to_string),
         peer_address: voter.peer_address().to_string(),
         status_page_url: voter.status_page_url().unwrap_or("-".into()),
+        http_url: voter.http_url().unwrap_or("-".into()),
         exit: None,
     }
 }

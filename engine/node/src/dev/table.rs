@@ -23,6 +23,8 @@ pub(super) struct VoterRow {
     pub peer_address: String,
     /// The URL of the voter's status page, or "-" if it has none.
     pub status_page_url: String,
+    /// The URL of the voter's HTTP API, or "-" if it has none.
+    pub http_url: String,
     /// The exit details, once the voter's process has exited.
     pub exit: Option<ProcessExit>,
 }
@@ -61,12 +63,17 @@ pub(super) fn format_table(
     };
     lines.extend([String::new(), format!("leader   {leader}")]);
     lines.extend(status.and_then(describe_reassignment));
+    let shown = voter_for_urls(voters, status);
     lines.extend([
         format!(
             "clients  {}",
             format_client_addresses(voters, LINE_WIDTH_MAX - 9)
         ),
-        format!("page     {}", status_page_url(voters, status)),
+        format!("http     {}", shown.map_or("-", |voter| &voter.http_url)),
+        format!(
+            "page     {}",
+            shown.map_or("-", |voter| &voter.status_page_url)
+        ),
         "stop     Ctrl-C stops all voters; their data stays".to_owned(),
     ]);
     lines
@@ -104,15 +111,15 @@ pub(super) fn format_client_addresses(voters: &[VoterRow], columns: usize) -> St
     list
 }
 
-/// Returns the status page URL of the leader, which is known to be running, or else that of the
-/// first voter.
-fn status_page_url<'a>(voters: &'a [VoterRow], status: Option<&QuorumStatus>) -> &'a str {
+/// Returns the leader, which is known to be running, or else the first voter.
+fn voter_for_urls<'a>(
+    voters: &'a [VoterRow],
+    status: Option<&QuorumStatus>,
+) -> Option<&'a VoterRow> {
     let leader = voters
         .iter()
         .find(|voter| status.is_some_and(|status| status.leader_id == voter.id));
-    leader
-        .or(voters.first())
-        .map_or("-", |voter| &voter.status_page_url)
+    leader.or(voters.first())
 }
 
 fn format_voter_row(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
@@ -205,6 +212,7 @@ mod tests {
             address: format!("127.0.0.1:909{id}"),
             peer_address: format!("127.0.0.1:919{id}"),
             status_page_url: format!("http://127.0.0.1:924{id}/"),
+            http_url: format!("http://127.0.0.1:914{id}"),
             exit: None,
         }
     }
@@ -261,6 +269,7 @@ mod tests {
         let last = [
             "leader   voter 1, epoch 3, high watermark 40",
             "clients  127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093",
+            "http     http://127.0.0.1:9141",
             "page     http://127.0.0.1:9241/",
             "stop     Ctrl-C stops all voters; their data stays",
         ];

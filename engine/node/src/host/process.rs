@@ -8,8 +8,10 @@ use quorate_observe::metrics::{LogQueue, RaftMetrics};
 use quorate_ring::Waker;
 use quorate_runtime::process::{Controls, Process};
 use quorate_runtime::start::server::{self, Purpose, ServerError};
+use quorate_security::Gate;
 use std::io;
-use std::sync::Arc;
+use std::net::TcpListener;
+use std::sync::{Arc, mpsc};
 
 /// Runs a node until SIGTERM or SIGINT stops it gracefully.
 ///
@@ -17,7 +19,27 @@ use std::sync::Arc;
 /// Fails if the node cannot start, or stops because of a fatal error such as a disk failure.
 pub fn run_node(config: ServerConfig, purpose: Purpose) -> Result<(), ServerError> {
     abort_on_panic();
-    server::run(config, purpose, StandaloneProcess { signals: None })
+    let (started_http, http_servers) = mpsc::channel();
+    let process = StandaloneProcess {
+        signals: None,
+        http_settings: http_settings(&config),
+        started_http,
+    };
+    let result = server::run(config, purpose, process);
+    // The requests in progress can still finish, through the next leader.
+    http_servers.try_iter().for_each(quorate_http::Server::stop);
+    result
+}
+
+fn http_settings(config: &ServerConfig) -> Option<quorate_http::Settings> {
+    config.http_listener.as_ref()?;
+    let clients = &config.client_listeners.first()?.advertised;
+    Some(quorate_http::Settings {
+        client_address: (clients.host.to_string(), clients.port),
+        topic: config.topic_name.clone(),
+        host_names: config.own_host_names(),
+        open_files_max: quorate_http::open_files_share(quorate_ring::raise_open_files_limit()),
+    })
 }
 
 /// Installs a panic hook that aborts the process. A node must not keep running with a thread
@@ -31,6 +53,8 @@ fn abort_on_panic() {
 
 struct StandaloneProcess {
     signals: Option<NodeSignals>,
+    http_settings: Option<quorate_http::Settings>,
+    started_http: mpsc::Sender<quorate_http::Server>,
 }
 
 impl Process for StandaloneProcess {
@@ -51,6 +75,15 @@ impl Process for StandaloneProcess {
         signals.stop_gracefully();
     }
 
+    fn serve_http(&mut self, sockets: Vec<TcpListener>, gate: Gate) -> io::Result<()> {
+        let settings = self
+            .http_settings
+            .clone()
+            .expect("the node has both listeners");
+        let _ = (self.started_http).send(quorate_http::Server::start(sockets, gate, settings)?);
+        Ok(())
+    }
+
     fn reserve_cpus(&mut self, cpus: &[usize]) {
         if let Err(error) = quorate_ring::reserve_cpus(cpus) {
             tracing::warn!(%error, "cannot keep other threads off the CPUs of quorate.pin.cpus");
@@ -58,7 +91,11 @@ impl Process for StandaloneProcess {
     }
 
     fn open_files_max(&mut self) -> usize {
-        quorate_ring::raise_open_files_limit()
+        let for_http = self
+            .http_settings
+            .as_ref()
+            .map_or(0, |it| it.open_files_max);
+        quorate_ring::raise_open_files_limit().saturating_sub(for_http)
     }
 
     fn on_running(&mut self, metrics: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {

@@ -15,6 +15,7 @@ mod background;
 mod browser;
 mod clients;
 mod command;
+mod curl;
 mod dev;
 mod door;
 pub mod keys;
@@ -43,6 +44,7 @@ pub use clients::{
     Record, assert_passing, client_config, consumer_from, read_all, read_topic, watermarks,
 };
 pub use command::{CommandResult, QUORATE, Running, quorate, run};
+pub use curl::Curl;
 pub use dev::Dev;
 pub use door::{Door, Socket};
 pub use load::{Acked, Load, LoadReport, RecordId};

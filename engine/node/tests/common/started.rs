@@ -54,6 +54,10 @@ impl Started {
         format!("127.0.0.1:{}", self.cluster.base_port() + id)
     }
 
+    pub fn http(&self, id: u16) -> String {
+        format!("127.0.0.1:{}", self.cluster.base_port() + 50 + id)
+    }
+
     pub fn peer(&self, id: u16) -> String {
         format!("127.0.0.1:{}", self.cluster.base_port() + 100 + id)
     }

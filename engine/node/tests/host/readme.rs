@@ -48,8 +48,8 @@ fn in_script(line: &str) -> String {
                  while kill -0 $killed 2> /dev/null; do sleep 0.05; done"
             )
         }
-        // `quorate get` prints no trailing newline into a pipe.
-        ["quorate", "get"] => format!("{command}\necho"),
+        // Neither `quorate get` nor curl adds a newline to a value in a pipe.
+        ["quorate", "get"] | ["curl", _] => format!("{command}\necho"),
         ["quorate", "watch"] => {
             format!(
                 "{command} > seen &\n{}\nkill $!",
@@ -93,6 +93,7 @@ pub fn readme_commands_succeed_in_the_documented_order() -> TestResult {
         command.env("PATH", format!("{}:{path}", programs.display()));
         command
             .env_remove("QUORATE_BOOTSTRAP_SERVER")
+            .env("no_proxy", "*")
             .current_dir(&dir);
         command
     };
@@ -105,7 +106,7 @@ pub fn readme_commands_succeed_in_the_documented_order() -> TestResult {
     let script = Vec::from_iter(code.replace("\\\n", " ").lines().map(in_script)).join("\n");
     let printed = run(isolated(&script), "", s(180)).expect_success();
     let mut lines = printed.lines();
-    for expected in ["4", "green", "red", "works"] {
+    for expected in ["4", "green", "large", "red", "works"] {
         assert!(
             lines.any(|line| line == expected),
             "no {expected} in {printed}"

@@ -1,5 +1,8 @@
 //! Uses Porcupine to check that put, get, list, delete, compare-and-set and locks are linearizable
-//! on real nodes. Half of the clients list through followers and observers.
+//! on real nodes. Half of the clients list through followers and observers. Where the nodes serve
+//! HTTP, further clients and a contender use that.
+
+mod http;
 
 use crate::common::{
     QUORATE, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, run, s, voter, wait_for,
@@ -7,8 +10,9 @@ use crate::common::{
 use crate::interop::toolchain::Toolchain;
 use crate::quorum::last_release::{last_release_program, last_release_voters, switch};
 use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
+use http::HttpClient;
 use quorate_client::{
-    Client, ClientBuilder, ClientOptions, Condition, Entry, KeyError, Lock, Write,
+    Client, ClientBuilder, ClientOptions, Condition, KeyError, Lock, Offset, Write,
 };
 use quorate_testbed::{Network, Process, Voters};
 use serde_json::{Value, json};
@@ -21,6 +25,7 @@ use tokio::task::JoinSet;
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const CLIENTS: u64 = 8;
+const HTTP_CLIENTS: u64 = 4;
 
 /// The number of read-only clients. They stay connected to a deposed leader, because no blocked
 /// write makes them leave it.
@@ -33,10 +38,60 @@ fn lists_through_replicas(client_number: u64) -> bool {
     client_number % 2 == 1
 }
 
-/// A user of the lock, with the client of this build or of the last release.
+/// The id in the value of a key, and the key's offset.
+type Found = (u64, Offset);
+
+/// A user of the keys.
+enum Worker {
+    Rust(Client),
+    Http(HttpClient),
+}
+
+impl Worker {
+    /// Reads a key, or returns `None` if that fails.
+    async fn read(&mut self, key: &str, uses_list: bool) -> Option<Option<Found>> {
+        let entry = match self {
+            Self::Http(client) => return client.read(key, uses_list),
+            Self::Rust(client) if uses_list => client.list(key).await.ok()?.entries.pop(),
+            Self::Rust(client) => client.get(key).await.ok()?.entry,
+        };
+        Some(entry.map(|entry| {
+            let id = String::from_utf8_lossy(&entry.value).parse();
+            (id.expect("a number"), entry.offset)
+        }))
+    }
+
+    /// Puts `value`, or deletes the key. Returns the result for the history, if there is one.
+    async fn write(
+        &mut self,
+        key: &str,
+        value: Option<&str>,
+        condition: Option<Condition>,
+    ) -> Option<&'static str> {
+        let client = match self {
+            Self::Http(client) => return client.write(key, value, condition),
+            Self::Rust(client) => client,
+        };
+        let write = value.map_or(Write::delete(key), |value| Write::put(key, value));
+        Some(
+            match client
+                .write(&[condition.into_iter().fold(write, Write::only_if)])
+                .await
+            {
+                Ok(_) => "stored",
+                Err(KeyError::ConditionFailed(_)) => "refused",
+                Err(KeyError::Unknown(_)) => "unknown",
+                Err(error) => panic!("{error}"),
+            },
+        )
+    }
+}
+
+/// A user of the lock, with the client of this build, that of the last release, or HTTP.
 enum Contender {
     New(Client, Box<Option<Lock>>),
     Old(Process),
+    Http(HttpClient),
 }
 
 impl Contender {
@@ -52,6 +107,7 @@ impl Contender {
     async fn execute(&mut self, command: &str) -> i64 {
         match self {
             Self::New(client, held) => lock_program::execute(client, held, command).await,
+            Self::Http(client) => client.execute(command),
             Self::Old(process) => tokio::task::block_in_place(|| {
                 writeln!(process.stdin.as_mut().expect("piped"), "{command}").expect("a reader");
                 let mut lines = BufReader::new(process.stdout.as_mut().expect("piped")).lines();
@@ -100,19 +156,26 @@ impl History {
                 let contender = Contender::New(client.clone(), Box::default());
                 clients.spawn(Arc::clone(&history).contend(contender));
             }
-            clients.spawn(Arc::clone(&history).work(client, number));
+            clients.spawn(Arc::clone(&history).work(Worker::Rust(client), number));
         }
         Ok((history, clients))
+    }
+
+    fn add_http_clients(self: &Arc<Self>, voters: &Voters, clients: &mut JoinSet<()>) {
+        clients.spawn(Arc::clone(self).contend(Contender::Http(HttpClient::new(voters))));
+        for number in CLIENTS..CLIENTS + HTTP_CLIENTS {
+            clients.spawn(Arc::clone(self).work(Worker::Http(HttpClient::new(voters)), number));
+        }
     }
 
     fn now(&self) -> i64 {
         self.start.elapsed().as_nanos() as i64
     }
 
-    async fn work(self: Arc<Self>, client: Client, number: u64) {
+    async fn work(self: Arc<Self>, mut worker: Worker, number: u64) {
         let mut random = number;
         let mut seen = [const { None }; KEYS.len()];
-        for id in (1..).map(|step| step * CLIENTS + number) {
+        for id in (1..).map(|step| step * (CLIENTS + HTTP_CLIENTS) + number) {
             if self.is_over.load(Ordering::Relaxed) {
                 return;
             }
@@ -123,23 +186,27 @@ impl History {
             let kind = (random >> 50) % 50;
             let key = KEYS[place];
             let began = self.now();
-            let mut call = if kind < 25 || number < READERS {
-                let found = if kind == 0 || kind < 12 && lists_through_replicas(number) {
-                    let listing = client.list(key).await;
-                    listing.map(|mut listing| listing.entries.pop())
-                } else {
-                    client.get(key).await.map(|found| found.entry)
-                };
-                let Ok(found) = found else { continue };
-                seen[place] = found;
-                json!({ "result": "read", "value": id_of(&seen[place]), "ended": self.now() })
+            let call = if kind < 25 || number < READERS {
+                let uses_list = kind == 0 || kind < 12 && lists_through_replicas(number);
+                worker.read(key, uses_list).await.map(|found| {
+                    seen[place] = found;
+                    json!({ "result": "read", "value": id_of(&found), "ended": self.now() })
+                })
             } else {
                 let value = if kind.is_multiple_of(4) { 0 } else { id };
-                self.write(&client, key, value, (kind >= 30).then_some(&seen[place]))
-                    .await
+                self.write(
+                    &mut worker,
+                    key,
+                    value,
+                    (kind >= 30).then_some(&seen[place]),
+                )
+                .await
             };
-            (call["key"], call["began"]) = (key.into(), began.into());
-            self.calls.lock().expect("no panic").push(call);
+            if let Some(mut call) = call {
+                (call["key"], call["began"]) = (key.into(), began.into());
+                call["is_http"] = matches!(worker, Worker::Http(_)).into();
+                self.calls.lock().expect("no panic").push(call);
+            }
             tokio::time::sleep(Duration::from_millis(3)).await;
         }
     }
@@ -166,7 +233,8 @@ impl History {
         if token >= 0 {
             let call = json!({
                 "key": "job", "result": result, "value": token, "began": began, "ended": self.now(),
-                "is_old": matches!(contender, Contender::Old(_))
+                "is_old": matches!(contender, Contender::Old(_)),
+                "is_http": matches!(contender, Contender::Http(_))
             });
             self.calls.lock().expect("no panic").push(call);
         }
@@ -190,29 +258,31 @@ impl History {
     /// Writes `value`, or deletes the key if `value` is 0. Returns the entry for the history.
     async fn write(
         &self,
-        client: &Client,
+        worker: &mut Worker,
         key: &str,
         value: u64,
-        expected: Option<&Option<Entry>>,
-    ) -> Value {
-        let mut write = match value {
-            0 => Write::delete(key),
-            _ => Write::put(key, format!("{value:0200}")),
+        expected: Option<&Option<Found>>,
+    ) -> Option<Value> {
+        let text = (value != 0).then(|| format!("{value:0200}"));
+        let condition = (expected.filter(|_| self.sends_conditions))
+            .map(|found| found.map_or(Condition::Absent, |(_, offset)| Condition::Offset(offset)));
+        let result = worker.write(key, text.as_deref(), condition).await?;
+        let ended = if result == "unknown" {
+            i64::MAX
+        } else {
+            self.now()
         };
-        if let Some(entry) = expected.filter(|_| self.sends_conditions) {
-            write = write.only_if(
-                entry
-                    .as_ref()
-                    .map_or(Condition::Absent, |one| Condition::Offset(one.offset)),
-            );
-        }
-        let (result, ended) = match client.write(&[write]).await {
-            Ok(_) => ("stored", self.now()),
-            Err(KeyError::ConditionFailed(_)) => ("refused", self.now()),
-            Err(KeyError::Unknown(_)) => ("unknown", i64::MAX),
-            Err(error) => panic!("{error}"),
-        };
-        json!({ "result": result, "value": value, "expected": expected.map(id_of), "ended": ended })
+        let expected = expected.map(id_of);
+        Some(json!({ "result": result, "value": value, "expected": expected, "ended": ended }))
+    }
+
+    /// Returns whether the clients of HTTP have got each of `results`.
+    fn has_http_results(&self, results: &[&str]) -> bool {
+        let calls = self.calls.lock().expect("no panic");
+        let of_http = || calls.iter().filter(|call| call["is_http"] == true);
+        results
+            .iter()
+            .all(|result| of_http().any(|call| call["result"] == *result))
     }
 
     fn count(&self, result: &str) -> usize {
@@ -245,13 +315,8 @@ impl History {
     }
 }
 
-fn id_of(entry: &Option<Entry>) -> u64 {
-    let id = |entry: &Entry| {
-        String::from_utf8_lossy(&entry.value)
-            .parse()
-            .expect("a number")
-    };
-    entry.as_ref().map_or(0, id)
+fn id_of(found: &Option<Found>) -> u64 {
+    found.map_or(0, |(id, _)| id)
 }
 
 fn run_client(voters: &Voters, arguments: &[&str]) {
@@ -267,13 +332,15 @@ fn run_client(voters: &Voters, arguments: &[&str]) {
 async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> TestResult {
     let voters = fault_voters(3)
         .observers(1)
+        .http()
         .network(Network::default())
         .setting("internal.metadata.log.segment.bytes=65536")
         .setting("metadata.log.max.record.bytes.between.snapshots=65536");
     let mut voters = voters.start()?;
     let policy = "quorum policy --set cleanup.policy=compact --set delete.retention.ms=0";
     run_client(&voters, &Vec::from_iter(policy.split(' ')));
-    let (history, clients) = History::begin(&voters, true).await?;
+    let (history, mut clients) = History::begin(&voters, true).await?;
+    history.add_http_clients(&voters, &mut clients);
     let rounds = std::env::var("ROUNDS").map_or(Ok(2), |rounds| rounds.parse())?;
     for step in 0..5 * rounds {
         history.wait_for_writes();
@@ -315,8 +382,9 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
     wait_for("enough refusals, reads and locks", || {
         (history.count("refused") > 100
             && history.count("read") > 100
-            && history.count("locked") > 10)
-            .then_some(())
+            && history.count("locked") > 10
+            && history.has_http_results(&["read", "stored", "refused", "locked", "owned"]))
+        .then_some(())
     });
     history.wait_for_mixed_handovers();
     assert_eq!(history.verdict(clients).await, "Ok");

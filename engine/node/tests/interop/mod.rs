@@ -13,6 +13,7 @@ mod check;
 mod conditions;
 mod final_errors;
 mod group;
+mod http_api;
 mod kafka;
 mod linearizable;
 mod monitoring;

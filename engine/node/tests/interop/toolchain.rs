@@ -39,6 +39,8 @@ pub enum Toolchain {
     /// Quix Streams, in its own virtual environment because it needs another confluent-kafka
     /// version.
     Quix,
+    /// schemathesis, which tests a server against its OpenAPI document.
+    Schemathesis,
     /// The Java client, from Maven.
     Java,
     /// The Go clients, built from Go modules.
@@ -66,6 +68,7 @@ impl Toolchain {
             Self::Kcat => "kcat",
             Self::Python => "python",
             Self::Quix => "quix",
+            Self::Schemathesis => "schemathesis",
             Self::Java => "java",
             Self::Go => "go",
             Self::GoRecipe => "go-recipe",
@@ -88,7 +91,7 @@ impl Toolchain {
     fn pins(self) -> &'static [&'static str] {
         match self {
             Self::Kcat => &[],
-            Self::Python | Self::Quix => &["requirements.txt"],
+            Self::Python | Self::Quix | Self::Schemathesis => &["requirements.txt"],
             Self::Java | Self::Kafka => &["pom.xml"],
             Self::Go => &[
                 "go.mod",
@@ -98,7 +101,7 @@ impl Toolchain {
                 "kafka-go/main.go",
                 "sarama/main.go",
             ],
-            Self::GoRecipe => &["go.mod", "go.sum", "counter.go"],
+            Self::GoRecipe => &["go.mod", "counter.go"],
             Self::Porcupine => &["go.mod", "go.sum", "main.go"],
             Self::Node => &["package.json"],
         }
@@ -151,7 +154,7 @@ impl Toolchain {
     fn check_tools(self) {
         match self {
             Self::Kcat => require_kcat(),
-            Self::Python | Self::Quix => {
+            Self::Python | Self::Quix | Self::Schemathesis => {
                 require("python3", &["--version"], "Python 3.14 with venv")
             }
             Self::Java | Self::Kafka => {
@@ -175,7 +178,7 @@ impl Ready {
         let path = self.toolchain.sources().join(program);
         match self.toolchain {
             Toolchain::Kcat => Command::new(path),
-            Toolchain::Python | Toolchain::Quix => {
+            Toolchain::Python | Toolchain::Quix | Toolchain::Schemathesis => {
                 // Without -B, Python writes bytecode files into the source tree.
                 let python = with(Command::new(self.cache.join("venv/bin/python")), &["-B"]);
                 with(python, &[path])
@@ -217,7 +220,9 @@ impl Ready {
     fn install(&self, sources: &Path) {
         match self.toolchain {
             Toolchain::Kcat => {}
-            Toolchain::Python | Toolchain::Quix => self.install_python(sources),
+            Toolchain::Python | Toolchain::Quix | Toolchain::Schemathesis => {
+                self.install_python(sources)
+            }
             Toolchain::Java | Toolchain::Kafka => {
                 let mut mvn = Command::new("mvn");
                 mvn.args(["-q", "-B", MAVEN_COPY, "-f"])

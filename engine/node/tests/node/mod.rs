@@ -18,6 +18,7 @@ mod file_modes;
 mod flush_method;
 mod harness;
 mod hints;
+mod http;
 mod identity;
 mod kafka_requests;
 mod key_commands;

@@ -44,6 +44,10 @@ const ON_KUBERNETES: &str = "packaging/helm/tests runs these steps on a real clu
 const RUN: &[(&str, &str)] = &[
     // tests/host/readme.rs also runs them in their order, on the default ports.
     ("README.md", "Quick start"),
+    ("docs/http.md", "Keys"),
+    ("docs/http.md", "Atomic writes"),
+    ("docs/http.md", "Locks and registrations"),
+    ("docs/http.md", "The log"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
     ("docs/keys.md", "Export and import"),
@@ -107,6 +111,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "changes services of the machine",
     ),
     ("docs/etcd-backup.md", "Restore a moment", ETCD),
+    (
+        "docs/http.md",
+        "Security",
+        "tests/node/http/security.rs uses these flags",
+    ),
     (HELM, "Install", ON_KUBERNETES),
     (HELM, "Upgrade", ON_KUBERNETES),
     (HELM, "Replace a volume or a host", ON_KUBERNETES),
@@ -447,7 +456,8 @@ fn readme_quick_start_quorum_survives_a_node_kill() -> TestResult {
     let servers = Vec::from_iter(servers).join(",");
     let mut machine = Machine::new(&cluster, "one", &[]);
     machine.variables = vec![("QUORATE_BOOTSTRAP_SERVER", servers)];
-    let [_keys, use_it, kill, start_again, real] = &blocks("README.md", "Quick start")[..] else {
+    let quick_start = blocks("README.md", "Quick start");
+    let [_keys, _curl, use_it, kill, start_again, real] = &quick_start[..] else {
         panic!("a quorum is used, a voter is killed and started again, and a real node starts");
     };
     assert_eq!(

@@ -25,6 +25,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("net/security", "quorate-security"),
     ("net", "quorate-net"),
     ("client", "quorate-client"),
+    ("net/http", "quorate-http"),
     ("engine/replica", "quorate-replica"),
     ("engine/state", "quorate-state"),
     ("engine/config", "quorate-config"),

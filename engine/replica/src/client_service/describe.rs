@@ -98,6 +98,8 @@ impl Broker {
             let hints = ClientHints {
                 may_merge_appends: replica.key_validation_rules().record_filter.is_none(),
                 checks_ttls: true,
+                // Access control responds itself if it refuses.
+                is_delegated: !request.on_behalf_of.is_empty(),
                 committed_offset: Some(committed.unwrap_or_default()),
                 running_ms: may_describe.then(|| now.instant.ms_since(replica.started_at)),
                 close_reason: notice.map(str::to_owned),

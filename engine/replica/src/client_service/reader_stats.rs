@@ -2,13 +2,17 @@
 
 use super::context::{ConnectionKey, Requester};
 use foldhash::HashMap;
-use quorate_raft::Instant;
+use quorate_raft::{Instant, Offset};
+use quorate_wire::ApiRequest;
 
 /// The time after the end of a Fetch's wait for which its connection still counts as a reader.
 const READER_IDLE_MS: u64 = 5_000;
 
 /// Maximum number of waits that are kept until the driver takes them.
 const UNREPORTED_WAITS_MAX: usize = 1024;
+
+/// The kinds of read requests, as metrics name them.
+pub const READ_KINDS: [&str; 5] = ["get", "list", "watch", "log", "offsets"];
 
 /// Statistics of the consumers that fetch from a node.
 #[derive(Default)]
@@ -17,6 +21,7 @@ pub struct ReaderStats {
     readers: HashMap<ConnectionKey, Instant>,
     next_expiry_at: Option<Instant>,
     sent_bytes: u64,
+    read_counts: [u64; READ_KINDS.len()],
     unreported_waits_ns: Vec<u64>,
 }
 
@@ -31,6 +36,32 @@ impl ReaderStats {
     #[must_use]
     pub fn sent_bytes(&self) -> u64 {
         self.sent_bytes
+    }
+
+    /// Returns the number of requests since the start for each of the [`READ_KINDS`].
+    #[must_use]
+    pub fn read_counts(&self) -> [u64; READ_KINDS.len()] {
+        self.read_counts
+    }
+
+    /// Counts `request` if it is a read.
+    pub(super) fn count_read(&mut self, request: &ApiRequest) {
+        let [get, list, watch, log, offsets] = &mut self.read_counts;
+        let count = match request {
+            ApiRequest::GetKey(request) if request.key.is_some() => get,
+            ApiRequest::GetKey(_) | ApiRequest::ListOffsets(_) => offsets,
+            ApiRequest::Fetch(request) => {
+                let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+                let filter = partitions.next().map(|one| &one.options.key_filter);
+                match filter.filter(|filter| filter.prefix.is_some()) {
+                    Some(filter) if filter.wanted_end < Offset(i64::MAX) => list,
+                    Some(_) => watch,
+                    None => log,
+                }
+            }
+            _ => return,
+        };
+        *count += 1;
     }
 
     /// Passes the wait of each response since the last call to `report`, in nanoseconds. A wait

@@ -115,10 +115,21 @@ pub(super) fn bind_admin_listener(
     })
 }
 
+/// Binds the HTTP listener, if enabled. It refuses connections until the log is open.
+pub(super) fn bind_http_listener(config: &ServerConfig) -> Result<ListenerSockets, ServerError> {
+    let listener = config.http_listener.clone().map(|endpoint| Listener {
+        name: "HTTP".to_owned(),
+        bind: endpoint.clone(),
+        advertised: endpoint,
+    });
+    ListenerSockets::bind(listener.as_slice())
+}
+
 /// Returns the error that startup would return if a configured port is in use.
 pub(super) fn check_ports_free(config: &ServerConfig) -> Result<(), ServerError> {
     let _controllers = ListenerSockets::bind(&config.controller_listeners)?;
     let _clients = ListenerSockets::bind(&config.client_listeners)?;
+    let _http = bind_http_listener(config)?;
     if config.is_admin_listener_explicit {
         bind_admin_listener(config, false).map(drop)
     } else {

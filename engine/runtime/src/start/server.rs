@@ -24,7 +24,7 @@ use crate::start::old_address::detect_cloned_directory;
 use crate::start::opened::LoadedState;
 use crate::start::other_quorum::check_peer_cluster_ids;
 use crate::start::placement::spawn_node_thread;
-use crate::start::ports::{ListenerSockets, bind_admin_listener};
+use crate::start::ports::{ListenerSockets, bind_admin_listener, bind_http_listener};
 use crate::start::repair::open_and_repair;
 use crate::start::security::{load_security, security_error, start_reloader};
 use crate::start::warnings::log_config_warnings;
@@ -43,6 +43,7 @@ use quorate_security::Guard;
 use quorate_state::driver::StateMachineSpec;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{DirLock, FileDisk, RecoveryError, lock_dir, lock_log_dir};
+use quorate_wire::ListenerKind;
 use rustix::process::{Resource, getrlimit};
 use settings::log_config;
 use std::io;
@@ -113,6 +114,7 @@ pub fn run_with_state_machine(
     }
     let controller_listeners = ListenerSockets::bind(&config.controller_listeners)?;
     let client_listeners = ListenerSockets::bind(&config.client_listeners)?;
+    let http_listener = bind_http_listener(&config)?;
     let admin_listener = bind_admin_listener(&config, start_mode == Purpose::Start)?;
     if let (Purpose::Start, Some(cluster_id)) = (start_mode, meta.known_cluster_id()) {
         check_peer_cluster_ids(&config, cluster_id, &node_security.peers())?;
@@ -155,6 +157,7 @@ pub fn run_with_state_machine(
         state_machine_channels,
         controller_listeners,
         client_listeners,
+        http_listener,
     };
     node.run(admin_listener, process)
 }
@@ -204,6 +207,7 @@ struct Node {
     state_machine_channels: Option<RaftLoopChannels>,
     controller_listeners: ListenerSockets,
     client_listeners: ListenerSockets,
+    http_listener: ListenerSockets,
     metrics: Arc<Metrics>,
     peer_traffic: Arc<Traffic>,
     /// Histogram of write group latency, from first write to completed flush.
@@ -280,6 +284,7 @@ impl Node {
         }
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
+        self.start_http(&mut process)?;
         process.on_log_open();
         let asked = stop_request.clone();
         let (ended, result) = sync_channel(1);
@@ -291,6 +296,24 @@ impl Node {
             Some(signal) => Err(ServerError::Hurried { signal }),
             None => Ok(refusal),
         }
+    }
+
+    fn start_http(&self, process: &mut impl Process) -> Result<(), ServerError> {
+        if self.config.http_listener.is_none() {
+            return Ok(());
+        }
+        let os = ServerError::wrap_io_error("serve http.listener");
+        let gate = self
+            .node_security
+            .gates(ListenerKind::Client)
+            .into_iter()
+            .next();
+        let gate = gate.ok_or_else(|| os(io::Error::other("the node has no client listener")))?;
+        self.http_listener.listen("API")?;
+        let sockets = self.http_listener.sockets().into_iter();
+        let sockets = sockets.map(|socket| socket.try_clone().map(TcpListener::from));
+        let sockets = sockets.collect::<io::Result<_>>().map_err(os)?;
+        process.serve_http(sockets, gate).map_err(os)
     }
 
     fn build_admin_endpoints(

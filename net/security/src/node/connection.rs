@@ -6,12 +6,16 @@
 //! if it is no longer admitted. A forwarded request must be allowed for both the forwarding node
 //! and the original client.
 //!
+//! A node can **delegate** a connection to a client listener, for a caller that it has
+//! authenticated itself (`callers.rs`). The connection then has that caller's name and address for
+//! good, serves only reads and writes, and is closed if the node loses its own permission.
+//!
 //! The cached permissions are a bit set. Recomputing them from the log's tables reads only the ACLs
 //! that apply to the connection's principal, and needs no lock. It allocates only for a user with
 //! ACLs for key prefixes.
 
 use super::authorizer::missing_permission;
-use super::guard::Gate;
+use super::guard::{Gate, Guard};
 use super::key_rules;
 use super::logged::keys::UserRights;
 use super::logged::lists::PendingListResponse;
@@ -21,11 +25,12 @@ use crate::node::principal::Principal;
 use crate::tls::channel::Channel;
 use crate::{ConnectionAccess, SecurityError};
 use quorate_types::{ErrorCode, Instant, NodeId};
+use quorate_wire::api_versions::ApiVersionsResponse;
 use quorate_wire::apis::refusals;
 use quorate_wire::key_rights::KeyRights;
 use quorate_wire::list_groups::ListGroupsResponse;
 use quorate_wire::right::{Operation, Resource};
-use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, RequestSender};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, RequestSender};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -68,7 +73,36 @@ struct Session {
     user_created_offset: Option<i64>,
     /// The listing that the latest response is waiting for.
     pending_listing: Option<PendingListResponse>,
+    /// The node that has delegated the connection, if one has.
+    delegating_node: Option<DelegatingNode>,
 }
+
+/// The identity with which a delegated connection was opened.
+struct DelegatingNode {
+    principal: Principal,
+    ip: IpAddr,
+    user_created_offset: Option<i64>,
+}
+
+impl DelegatingNode {
+    fn is_allowed(&self, guard: &Guard) -> bool {
+        let rights = guard.sender_rights((&self.principal, self.ip), self.user_created_offset);
+        (rights.permissions).has(Resource::Cluster, Operation::ClusterAction)
+    }
+}
+
+/// The APIs that a delegated connection may use.
+const DELEGATED_APIS: [ApiKey; 9] = [
+    ApiKey::Produce,
+    ApiKey::GetKey,
+    ApiKey::Fetch,
+    ApiKey::ListOffsets,
+    ApiKey::InitProducerId,
+    ApiKey::Metadata,
+    ApiKey::DescribeCluster,
+    ApiKey::DescribeQuorum,
+    ApiKey::ApiVersions,
+];
 
 impl ConnectionSecurity {
     /// Creates the security state for a new connection from `host`, and a SASL state if the
@@ -90,6 +124,7 @@ impl ConnectionSecurity {
             login_count: 0,
             user_created_offset: None,
             pending_listing: None,
+            delegating_node: None,
         };
         let session = Some(Box::new(known));
         Ok((Self { channel, session }, login))
@@ -274,8 +309,7 @@ impl ConnectionSecurity {
         refusals::with_error(request, 0, ErrorCode::POLICY_VIOLATION, text)
     }
 
-    /// Returns [`Guard::client_rejection_notice`](super::guard::Guard::client_rejection_notice) of
-    /// the node.
+    /// Returns [`Guard::client_rejection_notice`] of the node.
     #[must_use]
     pub fn client_rejection_notice(&self) -> Option<&'static str> {
         let session = self.session.as_ref()?;
@@ -365,6 +399,15 @@ impl Session {
                 "its login has expired (connections.max.reauth.ms), and it did not log in again",
             ));
         }
+        if let ApiRequest::ApiVersions(request) = request
+            && let Some(caller) = request.on_behalf_of.first()
+        {
+            return self.delegate(channel, caller);
+        }
+        if self.delegating_node.is_some() && !DELEGATED_APIS.contains(&request.api()) {
+            let text = format!("a delegated connection may not send {}", request.api());
+            return Err(SecurityError::new(text));
+        }
         let is_allowed = self.is_request_allowed(now, request);
         let guard = &self.listener_security.guard;
         let kind = self.listener_security.listener().kind;
@@ -415,6 +458,36 @@ impl Session {
             }
         }
         Ok(Verdict::Pass)
+    }
+
+    /// Gives the connection the identity of `caller`, if its own principal is a node.
+    #[cold]
+    fn delegate(
+        &mut self,
+        channel: &mut Channel,
+        caller: &RequestSender,
+    ) -> Result<Verdict, SecurityError> {
+        let guard = &self.listener_security.guard;
+        let node = self.principal.clone().map(|principal| DelegatingNode {
+            principal,
+            ip: self.peer_ip,
+            user_created_offset: self.user_created_offset,
+        });
+        let may_delegate = self.is_client() && self.delegating_node.is_none();
+        let node = node.filter(|node| may_delegate && node.is_allowed(guard));
+        let Some((node, caller_ip)) = node.zip(caller.host.parse().ok()) else {
+            let refusal = ApiVersionsResponse {
+                error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                ..Default::default()
+            };
+            return Ok(Verdict::Answer(Box::new(refusal.into())));
+        };
+        let generation = guard.security_generation();
+        self.delegating_node = Some(node);
+        (self.principal, self.peer_ip) = (Some(principal_of_sender(caller)), caller_ip);
+        self.user_created_offset = Some(caller.user_since).filter(|since| *since >= 0);
+        self.rights = UserRights::default();
+        self.revalidate(channel, generation).map(|()| Verdict::Pass)
     }
 
     /// Returns whether this connection's principal may send the request. For a forwarded request,
@@ -512,6 +585,11 @@ impl Session {
         {
             channel.revalidate_client(side)?;
         }
+        if (self.delegating_node.as_ref()).is_some_and(|node| !node.is_allowed(guard)) {
+            return Err(SecurityError::new(
+                "the node that has delegated this connection has lost CLUSTER_ACTION",
+            ));
+        }
         if let Some(principal) = &self.principal {
             let rights = guard.authorize_connection(
                 self.listener_security.listener(),
@@ -527,17 +605,6 @@ impl Session {
     }
 
     fn resolve_principal(&self, channel: &Channel) -> Result<Principal, SecurityError> {
-        let Some(certificate) = channel.peer_certificate() else {
-            return Ok(Principal::anonymous());
-        };
-        let details = crate::tls::certificate::CertificateInfo::from_der(certificate)?;
-        let state = self.listener_security.guard.loaded_config();
-        let names = &state.listeners.listener_states[self.listener_security.listener_index]
-            .principal_mapping_rules;
-        names.certificate_principal(&details).ok_or_else(|| {
-            let subject = &details.subject;
-            let text = format!("no rule of ssl.principal.mapping.rules matches {subject:?}");
-            SecurityError::new(text)
-        })
+        (self.listener_security).certificate_principal(channel.peer_certificate().map(|it| &**it))
     }
 }

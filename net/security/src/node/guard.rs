@@ -83,6 +83,8 @@ pub struct Guard {
     pub(super) loaded_config: ArcSwap<LoadedSecurityConfig>,
     /// The settings for connecting to peers. A reload updates the certificates of all clones.
     peer_client_security: ClientSecurity,
+    /// The settings for connecting to client listeners, which are reloaded in the same way.
+    pub(super) delegation_security: Option<ClientSecurity>,
     pub(super) log_access_view: ArcSwap<LogAccessView>,
     pub(super) node_acls_at_migration: ArcSwap<BTreeSet<Rule>>,
     /// The version number of the security state. It increases when the files are reloaded, when the
@@ -113,6 +115,7 @@ impl Guard {
         let state = LoadedSecurityConfig::load(&settings, rules_at_switch.is_some())?;
         let guard = Self {
             peer_client_security: state.listeners.peer_client_security.clone(),
+            delegation_security: state.listeners.delegation_security.clone(),
             loaded_config: ArcSwap::from_pointee(state),
             was_migrated_at_startup: rules_at_switch.is_some(),
             log_access_view: ArcSwap::default(),
@@ -225,6 +228,10 @@ impl Guard {
         let (state, faults) = self.loaded_config().reload(&self.settings, voters);
         self.peer_client_security
             .replace_certificates(&state.listeners.peer_client_security);
+        let reloaded = state.listeners.delegation_security.as_ref();
+        if let Some((own, reloaded)) = self.delegation_security.as_ref().zip(reloaded) {
+            own.replace_certificates(reloaded);
+        }
         self.loaded_config.store(Arc::new(state));
         self.peer_and_file_status().reload_error = faults.first().map(ToString::to_string);
         self.persist_required_files();
@@ -521,13 +528,16 @@ impl Gate {
         })
     }
 
+    pub(super) fn check_serves_clients(&self) -> Result<(), SecurityError> {
+        self.guard.check_restore_is_confirmed()?;
+        (self.guard).check_may_serve_clients(self.listener().protocol.has_login())
+    }
+
     /// Creates the transport for a new connection, and the SASL state if the listener requires a
     /// login.
     pub(super) fn new_channel_and_login(&self) -> Result<(Channel, Option<Login>), SecurityError> {
         if self.listener().kind == ListenerKind::Client {
-            self.guard.check_restore_is_confirmed()?;
-            self.guard
-                .check_may_serve_clients(self.listener().protocol.has_login())?;
+            self.check_serves_clients()?;
         }
         let state = self.guard.loaded_config();
         let gate = &state.listeners.listener_states[self.listener_index];

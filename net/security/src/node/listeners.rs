@@ -31,6 +31,8 @@ pub struct Listeners {
     pub(super) listener_states: Vec<ListenerState>,
     /// The settings for connecting to other voters.
     pub(super) peer_client_security: ClientSecurity,
+    /// The settings for connecting to client listeners, if a secured node has an HTTP listener.
+    pub(super) delegation_security: Option<ClientSecurity>,
     /// The principal as which other voters see this node.
     pub(super) own_principal: Principal,
     /// A certificate problem that may cause some peers or clients to reject this node.
@@ -118,6 +120,7 @@ impl Listeners {
                 .or(signing_fault),
             listener_states,
             peer_client_security,
+            delegation_security: load_delegation_security(settings, files)?,
             own_principal,
             certificate_expiries,
             trusted_and_client_certificates,
@@ -267,6 +270,34 @@ fn load_peer_client_security(
         ))
     };
     load().map_err(|error: SecurityError| error.at(format!("listener {}", listener.name)))
+}
+
+/// Loads the settings with which a node connects to the first client listener of the leader, on
+/// behalf of the callers of its HTTP listener.
+fn load_delegation_security(
+    settings: &NodeSettings,
+    files: &Files,
+) -> Result<Option<ClientSecurity>, SecurityError> {
+    let mut listeners = settings.listeners.iter();
+    let listener = listeners.find(|listener| listener.kind == ListenerKind::Client);
+    let Some(listener) = listener.filter(|_| settings.has_http_listener && settings.is_secured())
+    else {
+        return Ok(None);
+    };
+    let (name, protocol) = (&listener.name, listener.protocol);
+    // The certificate from a secret takes the place of a login.
+    let needs_login =
+        protocol.has_login() && !(settings.secret_file.is_some() && protocol.is_encrypted());
+    let account = needs_login.then(|| settings.peer_sasl_account(name));
+    let get = |key: &str| settings.value(name, key);
+    let security = account
+        .transpose()
+        .and_then(|account| ClientSecurity::new(protocol, &get, files, account));
+    security.map(Some).map_err(|error| {
+        error.at(format!(
+            "with http.listener, the node itself connects to the listener {name}"
+        ))
+    })
 }
 
 /// Loads the settings with which a node connects to its peers, without reading users or ACL rules.

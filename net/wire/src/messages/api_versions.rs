@@ -1,7 +1,7 @@
 //! ApiVersions (api key 18): lists the API versions and features that a server supports.
 
-use crate::LeaderEndpoint;
 use crate::codec::message::message;
+use crate::{LeaderEndpoint, RequestSender};
 use quorate_types::{DirectoryId, ErrorCode, NodeId};
 
 message! {
@@ -18,6 +18,9 @@ message! {
         /// The sender's identity if it is a Quorate node, with at most one element. A Quorate
         /// extension.
         process: Vec<PeerProcess> [3 +] [tag 10000] [ignorable];
+        /// The client as whom all later requests of the connection are authorized, with at most one
+        /// element. Only a node may send it, to a client listener. A Quorate extension.
+        on_behalf_of: Vec<RequestSender> [3 +] [tag 10001] [ignorable];
     }
 
     /// The identity and capabilities of a running Quorate process.

@@ -1,8 +1,8 @@
-//! The flags of `history`, `import` and `lock`.
+//! The flags of `history`, `import`, `lock` and `top`.
 
 use super::keys::KeyArgs;
 use super::quorum_address::Quorum;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use quorate_archive::parse_duration;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -74,4 +74,32 @@ pub(in crate::cli) struct LockArgs {
     pub command: Vec<OsString>,
     #[command(flatten)]
     pub quorum: Quorum,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The command measures all nodes for one interval. An address without a port stands for connections
+that were opened or closed meanwhile. The callers of the HTTP API have the client id \"http from IP\".
+
+Examples:
+  quorate top
+  watch -n 0.1 quorate top --sort bytes")]
+pub(in crate::cli) struct TopArgs {
+    /// Time for which to measure
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration)]
+    pub interval: Duration,
+    /// Order of the lines
+    #[arg(long, value_enum, default_value_t = TopOrder::Requests)]
+    pub sort: TopOrder,
+    /// Most users and connections to show
+    #[arg(long, value_name = "COUNT", default_value_t = 20)]
+    pub limit: usize,
+    #[command(flatten)]
+    pub shared: KeyArgs,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(in crate::cli) enum TopOrder {
+    Requests,
+    Bytes,
 }

@@ -74,6 +74,9 @@ pub(in crate::cli) struct StartArgs {
     #[arg(long, value_name = "HOST:PORT", env = "QUORATE_LISTEN_PEERS")]
     #[arg(value_parser = parse_endpoint)]
     pub listen_peers: Option<Endpoint>,
+    /// Address of the HTTP API for keys, locks and the log, such as localhost:9142 [default: none]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_endpoint)]
+    pub http: Option<Endpoint>,
     /// Name of the log's topic, the same on all nodes and at every start [default:
     /// __cluster_metadata]
     #[arg(long, value_name = "NAME")]
@@ -104,6 +107,7 @@ impl StartArgs {
             || self.join.is_some()
             || self.listen.is_some()
             || self.listen_peers.is_some()
+            || self.http.is_some()
             || self.topic.is_some()
             || self.secret.is_some()
             || self.insecure
@@ -125,5 +129,7 @@ impl StartArgs {
         "QUORATE_CONFIG",
         "QUORATE_BOOTSTRAP_SERVER",
         "QUORATE_COMMAND_CONFIG",
+        "QUORATE_URLS",
+        "QUORATE_LOGIN",
     ];
 }

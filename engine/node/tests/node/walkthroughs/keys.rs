@@ -8,7 +8,10 @@ use std::sync::Arc;
 /// Runs `code` and returns its output. Its `quorate watch` is stopped after `changes` lines.
 fn on_new_dev(code: &str, changes: usize) -> TestResult<String> {
     let cluster = Arc::new(cluster()?);
-    let here = [("quorate watch", "follow quorate watch".to_owned())];
+    let here = [
+        ("quorate watch", "follow quorate watch".to_owned()),
+        (":9142", format!(":{}", cluster.base_port() + 9142 - 9092)),
+    ];
     let mut machine = Machine::new(&cluster, "one", &here);
     fs::write(machine.dir.join("logo.png"), b"\x89PNG\0")?;
     let port = cluster.base_port();
@@ -42,6 +45,31 @@ fn first_readme_example_stores_a_value() -> TestResult {
     )?;
     let counts = ["blue", "green"].map(|value| printed.matches(value).count());
     assert_eq!(counts, [1, 3], "{printed}");
+    Ok(())
+}
+
+#[test]
+fn documented_curl_commands_work() -> TestResult {
+    let sections = [
+        "Keys",
+        "Atomic writes",
+        "Locks and registrations",
+        "The log",
+    ];
+    let code = sections.map(|section| blocks("docs/http.md", section).remove(0).code);
+    // A second election would shift the documented offset.
+    let code = code.concat().replace("If-Match: \"4\"", "If-Match: *");
+    let readme = blocks("README.md", "Quick start").remove(1).code;
+    let printed = on_new_dev(&format!("{code}{readme}\nquorate watch size --from 0"), 1)?;
+    assert!(!printed.contains("\"code\""), "{printed}");
+    for part in [
+        "\"value\":\"green\"",
+        "\"owner\":",
+        "\"value\":\"an event\"",
+        "}\nlarge",
+    ] {
+        assert!(printed.contains(part), "{printed}");
+    }
     Ok(())
 }
 
