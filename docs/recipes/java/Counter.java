@@ -1,97 +1,46 @@
-import java.time.Duration;
-import java.util.HashMap;
-import java.util.List;
-import java.util.Map;
-import java.util.concurrent.ExecutionException;
-import org.apache.kafka.clients.consumer.ConsumerRecord;
-import org.apache.kafka.clients.consumer.KafkaConsumer;
-import org.apache.kafka.clients.producer.KafkaProducer;
-import org.apache.kafka.clients.producer.ProducerRecord;
-import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.errors.OffsetOutOfRangeException;
-import org.apache.kafka.common.serialization.StringDeserializer;
-import org.apache.kafka.common.serialization.StringSerializer;
+// Increments a counter five times with compare-and-set, and prints each new count. It uses the first
+// node in QUORATE_URLS, as the USER:PASSWORD in QUORATE_LOGIN.
 
-/** Increments a counter five times with compare-and-set, and prints each new count. */
-public final class Counter implements AutoCloseable {
-    private static final TopicPartition LOG = new TopicPartition("__cluster_metadata", 0);
-    private static final String KEY = "counter";
+import module java.net.http;
 
-    private final KafkaProducer<String, String> producer;
-    private final KafkaConsumer<String, String> consumer;
-    /** Null while the key is absent. */
-    private ConsumerRecord<String, String> newest;
+final HttpClient client = HttpClient.newHttpClient();
 
-    public static void main(String[] arguments) throws Exception {
-        String nodes = System.getenv().getOrDefault("QUORATE_BOOTSTRAP_SERVER", "127.0.0.1:9092");
-        try (Counter counter = new Counter(nodes)) {
-            for (int round = 0; round < 5; round++) {
-                System.out.println(counter.increment());
+HttpResponse<String> send(HttpRequest.Builder request) throws Exception {
+    var node = System.getenv().getOrDefault("QUORATE_URLS", "http://127.0.0.1:9142").split(",")[0];
+    request.uri(URI.create(node + "/v1/keys/counter")).timeout(Duration.ofSeconds(15));
+    if (System.getenv("QUORATE_LOGIN") instanceof String login) {
+        request.header("Authorization", "Basic " + Base64.getEncoder().encodeToString(login.getBytes()));
+    }
+    // After an exception, a write may be stored nevertheless, so it is not repeated.
+    return client.send(request.build(), HttpResponse.BodyHandlers.ofString());
+}
+
+long increment() throws Exception {
+    while (true) {
+        var found = send(HttpRequest.newBuilder());
+        var write = HttpRequest.newBuilder();
+        long count = 1;
+        switch (found.statusCode()) {
+            case 200 -> {
+                count += Long.parseLong(found.body());
+                write.header("If-Match", found.headers().firstValue("ETag").orElseThrow());
             }
+            case 404 -> write.header("If-None-Match", "*");
+            default -> throw new IOException(found.body());
         }
-    }
-
-    Counter(String nodes) {
-        // With these timeouts, a client leaves a leader that hangs within seconds.
-        var settings = new HashMap<String, Object>(Map.of(
-            "bootstrap.servers", nodes,
-            "request.timeout.ms", 500,
-            "socket.connection.setup.timeout.ms", 300,
-            "socket.connection.setup.timeout.max.ms", 500));
-        // The producer is idempotent by default.
-        producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
-        // A query for the latest offset waits behind a Fetch.
-        settings.putAll(Map.of("fetch.max.wait.ms", 50, "auto.offset.reset", "earliest"));
-        consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
-        consumer.assign(List.of(LOG));
-        consumer.seekToBeginning(List.of(LOG));
-    }
-
-    long increment() throws ExecutionException, InterruptedException {
-        catchUp();
-        while (true) {
-            long count = newest == null ? 1 : Long.parseLong(newest.value()) + 1;
-            var record = new ProducerRecord<>(LOG.topic(), KEY, Long.toString(count));
-            if (newest == null) {
-                record.headers().add("quorate.if.absent", "1".getBytes());
-            } else {
-                record.headers().add("quorate.if.offset", Long.toString(newest.offset()).getBytes());
-            }
-            try {
-                producer.send(record).get();
+        var stored = send(write.PUT(HttpRequest.BodyPublishers.ofString(Long.toString(count))));
+        switch (stored.statusCode()) {
+            case 200 -> {
                 return count;
-            } catch (ExecutionException error) {
-                // This cause means that another writer was first.
-                if (!(error.getCause() instanceof OffsetOutOfRangeException)) {
-                    throw error;
-                }
             }
-            var refused = newest;
-            catchUp();
-            if (newest == refused) {
-                // A restore has lost this record, or its tombstone has expired. Read all again.
-                newest = null;
-                consumer.seekToBeginning(List.of(LOG));
-                catchUp();
-            }
+            case 412 -> {} // Another writer was first.
+            default -> throw new IOException(stored.body());
         }
     }
+}
 
-    /** Reads up to the latest offset. An outdated record only causes a refusal. */
-    private void catchUp() {
-        long latest = consumer.endOffsets(List.of(LOG)).get(LOG);
-        while (consumer.position(LOG) < latest) {
-            for (var record : consumer.poll(Duration.ofSeconds(1))) {
-                if (KEY.equals(record.key())) {
-                    newest = record.value() == null ? null : record;
-                }
-            }
-        }
-    }
-
-    @Override
-    public void close() {
-        producer.close();
-        consumer.close();
+void main() throws Exception {
+    for (int round = 0; round < 5; round++) {
+        IO.println(increment());
     }
 }

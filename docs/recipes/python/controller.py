@@ -1,41 +1,44 @@
 """Elects one controller among all copies of this program. A replaced controller ends."""
 
+import json
 import os
 import time
 
-from store import Reader, Writer, unchanged
+from quorate import TRANSIENT, Problem, send
 
-LOCK = "controller/lock"
-HEARTBEAT = "controller/heartbeat"
-TIMEOUT_SECONDS = 2
-
-
-def has_heartbeat(reader):
-    """Waits for a heartbeat. Time in which a read waits for the quorum does not count."""
-    heartbeat = reader.get(HEARTBEAT)
-    for _ in range(10):
-        time.sleep(TIMEOUT_SECONDS / 10)
-        if reader.get(HEARTBEAT) != heartbeat:
-            return True
-    return False
+TTL_MS = 2000
+NAME = f"process-{os.getpid()}".encode()
 
 
-def campaign(reader, writer, name):
-    """Takes the lock when it is free, or when the heartbeats stop. Returns the fencing token."""
+def campaign():
+    """Waits for the lock. A lease whose response is lost expires by itself, so a retry is safe."""
     while True:
-        lock = reader.get(LOCK)
-        if lock and has_heartbeat(reader):
-            continue
-        if (token := writer.put(LOCK, name, unchanged(lock))) is not None:
-            return token
+        try:
+            return json.load(send("POST", "locks/controller", NAME, ttl_ms=TTL_MS, wait_ms=10_000))
+        except Problem as problem:
+            if problem.code not in {"held", *TRANSIENT}:
+                raise
+            time.sleep(0.1)
 
 
-writer, name = Writer(), f"process-{os.getpid()}"
-with Reader("controller/") as reader:
-    token = campaign(reader, writer, name)
-print("elected with token", token, flush=True)
-# Each other write of a controller needs this condition too.
-fence = {"quorate.if.other": f"{token}:{LOCK}"}
-while writer.put(HEARTBEAT, name, fence) is not None:
-    time.sleep(TIMEOUT_SECONDS / 10)
+def lead(lease):
+    """Renews the lease and works, until another process has taken the lock."""
+    while True:
+        try:
+            sent_at = time.monotonic()
+            renewed = json.load(send("PUT", "leases/" + lease, timeout=TTL_MS / 3000))
+            # Work outside of the quorum must end by this time. Writes to it need only the fence.
+            if time.monotonic() < sent_at + renewed["valid_ms"] / 1000:
+                send("PUT", "keys/controller/decision", NAME, {"Quorate-Lease": lease}, timeout=TTL_MS / 3000)
+        except Problem as problem:
+            if problem.code == "lease_lost":
+                return
+            if problem.code not in TRANSIENT:
+                raise
+        time.sleep(TTL_MS / 5000)
+
+
+granted = campaign()
+print("elected with token", granted["token"], flush=True)
+lead(granted["lease"])
 print("fenced")

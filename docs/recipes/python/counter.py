@@ -1,19 +1,15 @@
 """Increments a counter five times with compare-and-set, and prints each new count."""
 
-from store import Reader, Writer, unchanged
-
-KEY = "counter"
+import quorate
 
 
-def increment(reader, writer):
+def increment():
     while True:
-        entry = reader.get(KEY)
-        count = int(entry.value) + 1 if entry else 1
-        if writer.put(KEY, str(count), unchanged(entry)) is not None:
+        value, etag = quorate.get("counter")
+        count = int(value or 0) + 1
+        if quorate.put_if_unchanged("counter", str(count).encode(), etag):
             return count
 
 
-with Reader(KEY) as reader:
-    writer = Writer()
-    for _ in range(5):
-        print(increment(reader, writer))
+for _ in range(5):
+    print(increment())

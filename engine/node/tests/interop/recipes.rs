@@ -13,10 +13,8 @@ mod election;
 #[path = "../../../../client/examples/service.rs"]
 mod service;
 
-use crate::common::keys::{client_of, set_policy, with_conditions};
-use crate::common::{
-    Deadline, TestResult, WAIT_TIMEOUT, fixed_voter, read_all, run, voter, voters, wait_for,
-};
+use crate::common::keys::{client_of, set_policy};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, read_all, run, voter, voters, wait_for};
 use crate::interop::program::Program;
 use crate::interop::toolchain::{Toolchain, with};
 use quorate_client::{Client, KeyError, Write};
@@ -49,12 +47,16 @@ fn rust(main: fn() -> Result<(), Box<dyn Error>>) -> impl Fn() -> Command {
 }
 
 fn python(file: &str) -> impl Fn() -> Command {
-    let tools = Toolchain::Python.prepare();
-    move || tools.command(&format!("{DOCS}/recipes/python/{file}"))
+    let path = format!("{DOCS}/recipes/python/{file}");
+    move || with(Command::new("python3"), &["-B", &path])
 }
 
 fn start(mut command: Command, voter: &Voters) -> Program {
     command.env("QUORATE_BOOTSTRAP_SERVER", voter.bootstrap());
+    let urls = voter
+        .ids()
+        .map(|id| format!("http://{}", voter.http_address(id)));
+    command.env("QUORATE_URLS", Vec::from_iter(urls).join(","));
     Program::start(command, &[])
 }
 
@@ -66,7 +68,7 @@ fn output(program: Program) -> Vec<String> {
 }
 
 async fn quorum() -> TestResult<(Voters, Client)> {
-    let voter = voter().start()?;
+    let voter = voter().http().start()?;
     let client = client_of(&voter).await?;
     Ok((voter, client))
 }
@@ -240,21 +242,9 @@ fn python_counter_recipe_counts_each_increment_once() -> TestResult {
 }
 
 #[test]
-fn python_counter_recipe_with_write_ids_counts_each_increment_once() -> TestResult {
-    check_counter(python("counter_write_id.py")(), "counter-with-ids")
-}
-
-#[test]
-fn python_counter_recipe_with_write_ids_counts_retried_increments_once() -> TestResult {
-    let mut command = Toolchain::Python.prepare().command("lost_response.py");
-    command.arg(format!("{DOCS}/recipes/python/counter_write_id.py"));
-    check_counter(command, "counter-with-ids")
-}
-
-#[test]
 fn java_counter_recipe_counts_each_increment_once() -> TestResult {
     let source = format!("{DOCS}/recipes/java/Counter.java");
-    check_counter(Toolchain::Java.prepare().command(&source), "counter")
+    check_counter(with(Command::new("java"), &[source]), "counter")
 }
 
 #[test]
@@ -308,7 +298,7 @@ fn take_leader(copies: &mut Vec<Program>, token: &mut i64) -> Program {
 #[test]
 fn controller_recipe_reelects_one_leader_after_kill_pause_sigint_and_outage() -> TestResult {
     let program = rust(election::main);
-    let mut voters = voters(3).start()?;
+    let mut voters = voters(3).http().start()?;
     let mut copies = Vec::from([(); 3].map(|()| start(program(), &voters)));
     let mut token = 0;
 
@@ -347,40 +337,49 @@ fn controller_recipe_reelects_one_leader_after_kill_pause_sigint_and_outage() ->
     Ok(())
 }
 
-/// Runs in lockstep with `paused_reader.py`.
-#[tokio::test]
-async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
-    let mut voter = with_conditions(fixed_voter().start()?);
-    let client = client_of(&voter).await?;
-    run(voter.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
-    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
-    client.put(b"config/\xff", b"\xfe").await?;
-    let replaced = client.put("config/color", "blue").await?;
-    let scratch = crate::common::scratch_dir();
-    let backup = scratch.path().join("backup");
-    let go = scratch.path().join("go");
-    let mut command = Toolchain::Python.prepare().command("paused_reader.py");
-    command.arg(format!("{DOCS}/recipes/python")).arg(&go);
-    let mut reader = start(command, &voter);
-
-    reader.wait_for_line("knows the latest offset");
-    client.put("other", "1").await?;
-    client.put("config/color", "green").await?;
-    let deadline = Deadline::after(WAIT_TIMEOUT);
-    while (read_all(&voter.bootstrap()).iter()).any(|record| record.offset == replaced.0) {
-        deadline.check("compaction hides the replaced record");
-        client.put("other", vec![0; 1 << 20]).await?;
+/// The Rust owner's TTL is far longer than the time for which the Python contender waits.
+#[tokio::test(flavor = "multi_thread")]
+async fn python_and_rust_contenders_never_hold_one_lock_together() -> TestResult {
+    let (voter, client) = quorum().await?;
+    let lock = client
+        .lock("controller", "rust", Duration::from_secs(30))
+        .await?;
+    let mut contender = start(python("controller.py")(), &voter);
+    let mut heartbeats = client
+        .watch("controller/.waiters/", Some(lock.token()))
+        .await?;
+    // Ten heartbeats of the waiter take three times its own TTL.
+    for _ in 0..10 {
+        tokio::time::timeout(WAIT_TIMEOUT, heartbeats.next()).await??;
     }
-    fs::write(&go, "")?;
-    assert_eq!(reader.wait_for_line("after the compaction: "), "green");
+    assert!(lock.is_held() && contender.lines().is_empty());
+    lock.release().await?;
+    let token = contender.wait_for_line("elected with token ");
+    let owner = client.lock_owner("controller").await?.expect("an owner");
+    assert_eq!(owner.token.to_string(), token);
+    assert!(
+        client
+            .try_lock("controller", "rust", Duration::from_secs(30))
+            .await?
+            .is_none()
+    );
+    Ok(())
+}
 
-    let path = backup.to_str().expect("a path");
-    run(voter.client(&["snapshot", "save", path]), "", WAIT_TIMEOUT).expect_success();
-    client.put("config/color", "lost").await?;
-    reader.wait_for_line("has the lost value");
-    crate::common::keys::restore(&mut voter, &backup)?;
-    assert_eq!(reader.wait_for_line("after the restore: "), "green");
-    assert_eq!(reader.wait_for_line("bytes: "), "fe");
+#[test]
+fn python_workers_see_each_other_until_one_dies() -> TestResult {
+    let voter = voter().http().start()?;
+    let [mut first, second] = [(); 2].map(|()| start(python("worker.py")(), &voter));
+    let shows = |count: usize| {
+        move |lines: &[String]| {
+            lines
+                .last()
+                .is_some_and(|it| it.split(' ').count() == 1 + count)
+        }
+    };
+    first.wait_until("both workers", shows(2));
+    second.stop();
+    first.wait_until("one worker", shows(1));
     Ok(())
 }
 
