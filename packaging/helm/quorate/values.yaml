@@ -26,6 +26,9 @@ secret:
   # The step of "Close an open release" in docs/deploy/helm.md: start or finish.
   migration: ""
 
+# Serves keys, locks and the log over HTTP on port 9142 of the Service. See docs/http.md.
+http: false
+
 # More names for the certificates and the admin page, besides those of the pods and the Service.
 hostNames: []
 

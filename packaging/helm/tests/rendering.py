@@ -144,6 +144,11 @@ class Repository(unittest.TestCase):
         for objects in own, etcd, render(CHARTS[0], ALL_OBJECTS, START):
             self.assertNotIn(("Job", "db-store-login"), objects)
 
+    def test_http_api_gets_a_port_of_the_service(self) -> None:
+        objects = render(CHARTS[0], "http: true")
+        self.assertIn("--http=:9142", container(objects)["args"])
+        self.assertIn({"name": "api", "port": 9142}, objects["Service", "db"]["spec"]["ports"])
+
     def test_values_that_only_one_server_has(self) -> None:
         quorate, etcd = CHARTS
         for chart, key, flag in (quorate, "beforeOffset", "--before-offset"), (etcd, "revision", "--revision"):
@@ -157,6 +162,8 @@ class Repository(unittest.TestCase):
             (etcd, "{certificateSecretName: a, secretName: b}", "Clear one"),
             (etcd, "secret: {migration: finish}", "migration"),
             (etcd, "hostNames: [a]", "hostNames"),
+            (etcd, "http: true", "http"),
+            (quorate, "{http: true, secret: {migration: start}}", "http=false"),
             (quorate, "hostNames: ['a,b']", "hostNames"),
         ]:
             self.assertRaisesRegex(Refused, reason, render, chart, values)

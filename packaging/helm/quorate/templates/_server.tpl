@@ -5,6 +5,9 @@
 {{- define "quorate.server.ports" -}}
 client: 9092
 controller: 9093
+{{- if .Values.http }}
+api: 9142
+{{- end }}
 {{- if (.Values.secret).migration }}
 secure: 9094
 {{- end }}
@@ -45,6 +48,12 @@ secure: 9094
 {{- else }}
 - --listen=:9092
 - --listen-peers=:9093
+{{- end }}
+{{- if .Values.http }}
+{{- if (.Values.secret).migration }}
+{{- fail "http would stay open during secret.migration. Set http=false until the migration is done" }}
+{{- end }}
+- --http=:9142
 {{- end }}
 - --set=admin.listener=:9644
 - --set=quorum.name={{ include "quorate.quorumName" . }}
