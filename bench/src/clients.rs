@@ -4,7 +4,8 @@
 //!   `consumer` are small blocking clients of the same protocol.
 //! - `appender`, `library` and `reader` use `quorate-client`.
 //! - `grpc`, `librdkafka` and `nats` are the clients of other systems.
-//! - `key_calls` is the key-value workload, with `etcd_keys` and `nats_keys` for the rivals.
+//! - `key_calls` is the key-value workload, with `etcd_keys` and `nats_keys` for the rivals, and
+//!   `http_keys` for HTTP.
 //! - `readers` follows the log of Quorate or etcd on many connections, and `workers` registers many
 //!   clients as members. Both run in a `child` process.
 //! - `etcd_link` is a connection to etcd that survives the loss of a member.
@@ -20,6 +21,7 @@ pub(crate) mod etcd_link;
 pub(crate) mod failover_writers;
 #[cfg(feature = "peers")]
 pub(crate) mod grpc;
+pub(crate) mod http_keys;
 pub(crate) mod key_calls;
 pub(crate) mod leader;
 pub(crate) mod library;

@@ -73,6 +73,8 @@ pub(crate) struct Setup {
     pub(crate) has_spare_node: bool,
     /// The secret of the quorum. It needs `uses_quorate_start`, and clients with a login.
     pub(crate) secret_file: Option<PathBuf>,
+    /// Whether the voters serve the HTTP API. It excludes `uses_quorate_start`.
+    pub(crate) has_http: bool,
 }
 
 impl Setup {
@@ -118,6 +120,9 @@ impl Setup {
         }
         if let Some(program) = &self.program {
             voters = voters.program(program);
+        }
+        if self.has_http {
+            voters = voters.http();
         }
         if self.has_relays() {
             voters = voters.network(Network::default());
@@ -228,6 +233,12 @@ impl Quorum {
     /// Waits for a leader and returns its connection details.
     pub(crate) fn leader(&self) -> Outcome<Leader> {
         leader::find(&self.servers(), TOPIC)
+    }
+
+    /// Returns the addresses of the HTTP API of the leader and of a follower.
+    pub(crate) fn http_addresses(&self) -> Outcome<[String; 2]> {
+        let leader = self.voters.leader()?.leader_id;
+        Ok([leader, self.voters.others(leader)[0]].map(|id| self.voters.http_address(id)))
     }
 
     /// Returns the binary that the voters run.

@@ -2,13 +2,13 @@
 //! alternating runs.
 
 use crate::clients::key_calls::{self, Call, connect};
-use crate::clients::{etcd_keys, nats_keys};
+use crate::clients::{etcd_keys, http_keys, nats_keys};
 use crate::commands::CommonArguments;
 use crate::measure::meter::sync_and_wait_idle;
 use crate::measure::statistics::median;
 use crate::measure::sweep::{RunOrder, Subject, run_interleaved};
 use crate::measure::tasks::block_on;
-use crate::measure::{Outcome, Plan, names, output};
+use crate::measure::{Latencies, Outcome, Plan, names, output};
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::{Cluster, etcd, nats};
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 const IN_FLIGHT: usize = 256;
+const HTTP_CONNECTIONS: usize = 64;
 
 pub(crate) const CONDITIONAL_PUT: &str = "Quorate: conditional put";
 pub(crate) const ETCD_TXN: &str = "etcd: Txn";
@@ -27,6 +28,15 @@ pub(crate) const PUT_CONDITIONS_OFF: &str = "Quorate: plain put, conditions off"
 pub(crate) const NOISE_CONTROL: &str = "control: that plain put again, conditions off";
 pub(crate) const PUT_CONDITIONS_ON: &str = "Quorate: plain put, conditions on";
 
+pub(crate) const CLIENT_PUT: &str = "Rust client: put";
+pub(crate) const CLIENT_GET: &str = "Rust client: get";
+pub(crate) const HTTP_PUT: &str = "HTTP to the leader: put";
+pub(crate) const HTTP_GET: &str = "HTTP to the leader: get";
+pub(crate) const FOLLOWER_HTTP_PUT: &str = "HTTP to a follower: put";
+pub(crate) const FOLLOWER_HTTP_GET: &str = "HTTP to a follower: get";
+pub(crate) const GATEWAY_PUT: &str = "etcd's JSON gateway: put";
+pub(crate) const GATEWAY_GET: &str = "etcd's JSON gateway: range";
+
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Duration of one block
@@ -35,6 +45,9 @@ pub(crate) struct Arguments {
     /// Number of blocks of each figure. With 8, each call is the first of one round
     #[arg(long, default_value_t = 7)]
     rounds: usize,
+    /// Compare the HTTP API with the Rust client and with etcd's JSON gateway instead
+    #[arg(long)]
+    http: bool,
     /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
@@ -48,7 +61,7 @@ pub(crate) struct Row {
     pub(crate) name: String,
     /// The median latency with one client, for each round.
     pub(crate) p50_us: Vec<f64>,
-    /// The throughput with [`IN_FLIGHT`] clients, for each round.
+    /// The throughput with [`IN_FLIGHT`] clients or [`HTTP_CONNECTIONS`], for each round.
     pub(crate) calls_per_s: Vec<f64>,
 }
 
@@ -58,8 +71,17 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || duration.is_zero() {
         return Err("--rounds and --seconds must be above 0".into());
     }
-    eprintln!("starting etcd, NATS and two quorums");
-    let subjects = start_systems(&arguments.peers_dir, arguments.common.setup().unpinned())?;
+    let (peers, setup) = (&arguments.peers_dir, arguments.common.setup().unpinned());
+    let (subjects, in_flight) = if arguments.http {
+        eprintln!("starting etcd and a quorum");
+        (start_http_systems(peers, setup)?, HTTP_CONNECTIONS)
+    } else {
+        eprintln!("starting etcd, NATS and two quorums");
+        (start_systems(peers, setup)?, IN_FLIGHT)
+    };
+    let to_text = |name: &str, p50: f64, rate: f64| {
+        format!("{name:34} p50 {p50:5.0} us, {rate:7.0} calls/s with {in_flight} in flight")
+    };
     let results = run_interleaved(&subjects, arguments.rounds, RunOrder::Rotated, |subject| {
         let name = subject.system;
         let block = |clients| {
@@ -71,7 +93,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         };
         let p50 = block(1)?.try_quantile_us(0.5);
         let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
-        let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
+        let rate = block(in_flight)?.count() as f64 / seconds;
         sync_and_wait_idle(&subject.cpu_meter.node_pids, &arguments.common.dir)?;
         eprintln!("{}", to_text(name, p50, rate));
         Ok((p50, rate))
@@ -91,8 +113,36 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     output::print_json(arguments.common.json, &rows)
 }
 
-fn to_text(name: &str, p50: f64, rate: f64) -> String {
-    format!("{name:34} p50 {p50:5.0} us, {rate:7.0} calls/s with {IN_FLIGHT} in flight")
+fn library(call: Call) -> impl Fn(&[String], &Plan) -> Outcome<Latencies> {
+    move |servers, plan| {
+        block_on(async { key_calls::run(&[connect(servers).await?], call, plan).await })
+    }
+}
+
+/// Starts a quorum with an HTTP API and etcd, and returns a subject for each call.
+fn start_http_systems(peers: &Path, mut setup: Setup) -> Outcome<[Subject<'static>; 8]> {
+    let etcd = Rc::new(etcd::start(names::ETCD, peers, &setup.site)?);
+    setup.has_http = true;
+    let quorum = Rc::new(Quorum::start(setup)?);
+    quorum.enable_conditions()?;
+    quorum.wait_until_idle()?;
+    let [leader, follower] = quorum.http_addresses()?;
+    let http = |address: &String, call| {
+        let address = address.clone();
+        move |_: &[String], plan: &Plan| http_keys::run_on_quorate(&address, call, plan)
+    };
+    let gateway =
+        |call| move |servers: &[String], plan: &Plan| http_keys::run_on_etcd(servers, call, plan);
+    Ok([
+        quorum.subject(CLIENT_PUT, library(Call::Put)),
+        quorum.subject(HTTP_PUT, http(&leader, Call::Put)),
+        quorum.subject(FOLLOWER_HTTP_PUT, http(&follower, Call::Put)),
+        etcd.subject(GATEWAY_PUT, gateway(Call::Put)),
+        quorum.subject(CLIENT_GET, library(Call::Get)),
+        quorum.subject(HTTP_GET, http(&leader, Call::Get)),
+        quorum.subject(FOLLOWER_HTTP_GET, http(&follower, Call::Get)),
+        etcd.subject(GATEWAY_GET, gateway(Call::Get)),
+    ])
 }
 
 /// Starts all systems, and returns a subject for each call.
@@ -104,11 +154,6 @@ fn start_systems(peers: &Path, setup: Setup) -> Outcome<[Subject<'static>; 8]> {
     on.enable_conditions()?;
     on.wait_until_idle()?;
     let grpc = |call| move |servers: &[String], plan: &Plan| etcd_keys::run(servers, call, plan);
-    let library = |call| {
-        move |servers: &[String], plan: &Plan| {
-            block_on(async { key_calls::run(&[connect(servers).await?], call, plan).await })
-        }
-    };
     Ok([
         on.subject(CONDITIONAL_PUT, library(Call::ConditionalPut)),
         etcd.subject(ETCD_TXN, grpc(Call::ConditionalPut)),
