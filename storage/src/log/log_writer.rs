@@ -466,10 +466,10 @@ impl<D: Disk> LogWriter<D> {
         self.state == WriterState::Open && !self.active_segment.journal.is_settled()
     }
 
-    /// Schedules the write that puts all submitted batches in their place. A small one waits for the
-    /// next group, or for the next call. That call also schedules an entry that records the
-    /// placement, unless a group has done that. Call this every
-    /// [`JOURNAL_SETTLE_INTERVAL_MS`] while [`Self::has_unsettled_batches`] is true.
+    /// Schedules the write that puts all submitted batches in their place. A small one waits for
+    /// the next group, or for the next call. That call also schedules an entry that records the
+    /// placement, unless a group has done that. Call this every [`JOURNAL_SETTLE_INTERVAL_MS`]
+    /// while [`Self::has_unsettled_batches`] is true.
     pub fn settle(&mut self) {
         self.active_segment.journal.settle();
     }

@@ -27,7 +27,7 @@ pub struct BlockWrite {
 /// | request | `entry` | `data` |
 /// |---|---|---|
 /// | a small group | the batches | |
-/// | a small group with a placement | the batches | those batches, after any earlier ones that are not in place |
+/// | a small group with a placement | the batches | all batches that are not in place |
 /// | a large group | checksums | the batches, after any earlier ones that are not in place |
 /// | a placement | | the batches of earlier small groups |
 /// | a record of a placement | no batches | |

@@ -61,6 +61,7 @@ fn placement_that_a_killed_process_left_in_flight_does_not_overwrite_recovered_b
     let mut driver = open(&disk, config.clone()).unwrap();
     let mut batches = driver.fill(1, 1, 600);
     driver.writer.settle();
+    driver.writer.settle();
     let Some(Io::Group(placement)) = driver.writer.poll() else {
         panic!("no placement");
     };
@@ -77,9 +78,12 @@ fn recovery_after_a_kill_fails_if_the_newest_records_are_missing() {
 
 fn is_found(mistake: Mistake) {
     let mut tally = Tally::default();
+    // Some mistakes show only in a few orders of completion.
+    let more_orders = (1..8).map(|seed| Script::overlapping(seed, 9));
     let found = scripts(2)
-        .iter()
-        .find_map(|script| explore(script, Some(mistake), &Budget::SAMPLE, &mut tally).err());
+        .into_iter()
+        .chain(more_orders)
+        .find_map(|script| explore(&script, Some(mistake), &Budget::SAMPLE, &mut tally).err());
     let found = found.unwrap_or_else(|| panic!("{mistake:?} is not found in {tally:?}"));
     println!("{mistake:?} found in {tally:?}: {found}");
 }

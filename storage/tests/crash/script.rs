@@ -37,6 +37,8 @@ pub enum Step {
     Note,
     /// Executes all pending I/O, and puts all batches in their place with `LogWriter::settle`.
     Place,
+    /// Calls `LogWriter::settle` once, so that the next small group takes a placement along.
+    WantPlacement,
     /// Lets this many small groups be in flight, also after a restart.
     Depth(usize),
     /// Removes the spare and leaves no room for another, so that the active segment is continued.
@@ -45,7 +47,7 @@ pub enum Step {
 
 use Step::{
     Advance, Append, Close, Depth, FillDisk, Kill, Note, Place, Restart, Settle, TruncateBack,
-    TruncateToSegment, Vote,
+    TruncateToSegment, Vote, WantPlacement,
 };
 
 /// A named sequence of workload steps, with the seed for its random choices.
@@ -108,6 +110,7 @@ impl Script {
                 13 => steps.extend([same(8000), Advance(2)]),
                 21 => steps.extend([TruncateBack(2), next(300), Settle]),
                 30 => steps.push(Kill),
+                2 | 7 | 16 | 29 | 36 => steps.push(WantPlacement),
                 _ => {}
             }
         }
@@ -391,6 +394,10 @@ impl Run {
                     self.run_until_idle()?;
                 }
                 assert!(!self.host.writer.has_unsettled_batches());
+                Ok(())
+            }
+            WantPlacement => {
+                self.host.writer.settle();
                 Ok(())
             }
             Depth(depth) => {

@@ -56,6 +56,13 @@ fn poll(driver: &mut Driver<SimDisk>) -> Vec<GroupIo<SimDisk>> {
         .collect()
 }
 
+/// Returns a placement that has waited in vain for a group to take it along.
+fn start_placement(driver: &mut Driver<SimDisk>) -> GroupIo<SimDisk> {
+    driver.writer.settle();
+    driver.writer.settle();
+    poll(driver).remove(0)
+}
+
 /// Executes a request, and returns the end offset that the writer reports for it, if any.
 fn finish(driver: &mut Driver<SimDisk>, io: GroupIo<SimDisk>) -> Option<i64> {
     driver.in_flight.push(Io::Group(io));

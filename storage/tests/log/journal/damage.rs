@@ -152,8 +152,7 @@ fn reused_block_does_not_hide_the_damaged_entry_that_allowed_the_reuse() {
     for io in in_flight {
         finish(&mut driver, io);
     }
-    driver.writer.settle();
-    let placement = poll(&mut driver).remove(0);
+    let placement = start_placement(&mut driver);
     finish(&mut driver, placement);
     let fifth = submit(&mut driver, SMALL, 5).remove(0);
     assert_eq!(finish(&mut driver, fifth), Some(4));
@@ -181,8 +180,7 @@ fn segment_that_is_cut_anywhere_in_its_journal_is_refused() {
 #[test]
 fn damaged_place_of_batches_that_the_journal_still_has_is_rewritten() {
     let mut driver = log_with(5);
-    driver.writer.settle();
-    let placement = poll(&mut driver).remove(0);
+    let placement = start_placement(&mut driver);
     finish(&mut driver, placement);
     let records = driver.read_all();
     let disk = edit_segment(&driver.disk, |bytes| bytes[..4096].fill(0xaa));

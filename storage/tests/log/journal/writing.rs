@@ -40,9 +40,7 @@ fn small_groups_overlap_up_to_the_depth_and_are_reported_in_order() {
 #[test]
 fn no_group_is_reported_after_a_placement_has_failed() {
     let mut driver = log_with(2);
-    driver.writer.settle();
-    driver.writer.settle();
-    let placement = poll(&mut driver).remove(0);
+    let placement = start_placement(&mut driver);
     let group = submit(&mut driver, SMALL, 7).remove(0);
     let failure = Err(std::io::ErrorKind::Other.into());
     assert!(driver.writer.on_group_done(placement, failure).is_err());
