@@ -482,7 +482,7 @@ fn dispatch_request(
     let origin = requester.origin;
     let replica = &*cx.replica;
     let changes = &mut waiting.changes;
-    waiting.readers.stats.count_read(&request);
+    waiting.readers.stats.count_lookup(&request);
     let response: ApiResponse = match request {
         ApiRequest::Fetch(request) => return waiting.readers.handle_fetch(cx, requester, &request),
         ApiRequest::ListOffsets(request) => {

@@ -4,6 +4,7 @@ use super::context::{ConnectionKey, Requester};
 use foldhash::HashMap;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::ApiRequest;
+use quorate_wire::fetch::FetchRequest;
 
 /// The time after the end of a Fetch's wait for which its connection still counts as a reader.
 const READER_IDLE_MS: u64 = 5_000;
@@ -44,24 +45,25 @@ impl ReaderStats {
         self.read_counts
     }
 
-    /// Counts `request` if it is a read.
-    pub(super) fn count_read(&mut self, request: &ApiRequest) {
-        let [get, list, watch, log, offsets] = &mut self.read_counts;
-        let count = match request {
-            ApiRequest::GetKey(request) if request.key.is_some() => get,
-            ApiRequest::GetKey(_) | ApiRequest::ListOffsets(_) => offsets,
-            ApiRequest::Fetch(request) => {
-                let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
-                let filter = partitions.next().map(|one| &one.options.key_filter);
-                match filter.filter(|filter| filter.prefix.is_some()) {
-                    Some(filter) if filter.wanted_end < Offset(i64::MAX) => list,
-                    Some(_) => watch,
-                    None => log,
-                }
-            }
-            _ => return,
-        };
-        *count += 1;
+    /// Counts `request` if it reads a key or offsets.
+    pub(super) fn count_lookup(&mut self, request: &ApiRequest) {
+        let [get, .., offsets] = &mut self.read_counts;
+        match request {
+            ApiRequest::GetKey(request) if request.key.is_some() => *get += 1,
+            ApiRequest::GetKey(_) | ApiRequest::ListOffsets(_) => *offsets += 1,
+            _ => {}
+        }
+    }
+
+    pub(super) fn count_fetch(&mut self, request: &FetchRequest) {
+        let [_, list, watch, log, _] = &mut self.read_counts;
+        let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+        let filter = partitions.next().map(|one| &one.options.key_filter);
+        match filter.filter(|filter| filter.prefix.is_some()) {
+            Some(filter) if filter.wanted_end < Offset(i64::MAX) => *list += 1,
+            Some(_) => *watch += 1,
+            None => *log += 1,
+        }
     }
 
     /// Passes the wait of each response since the last call to `report`, in nanoseconds. A wait

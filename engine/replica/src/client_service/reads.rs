@@ -174,6 +174,7 @@ impl ConsumerFetches {
         requester: Requester,
         request: &FetchRequest,
     ) {
+        self.stats.count_fetch(request);
         let mut response = FetchResponse {
             responses: self.recycled_responses.pop().unwrap_or_default(),
             ..Default::default()

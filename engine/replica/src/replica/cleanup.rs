@@ -3,7 +3,7 @@
 //! | what is removed | who decides | based on |
 //! |---|---|---|
 //! | old records | the leader | size, timestamps on the majority's clock, or its running time |
-//! | overwritten records | each node | the policy and the records' ages, once it has caught up with its leader |
+//! | overwritten records | each node | the policy and their ages, once it has caught up |
 //! | tombstones | the leader | its running time since all voters hid the deleted values |
 //!
 //! The leader decides what expires, because another node may have an outdated policy or a wrong
