@@ -3,9 +3,8 @@
 //! The leader names only the record and the kind of condition, because it keeps hashes of keys. The
 //! client finds the key in the batch that it has sent.
 
-use crate::entries::Condition;
 use bytes::Bytes;
-use quorate_format::{Decompressor, Record};
+use quorate_format::{Condition, Decompressor, Record};
 use quorate_types::Offset;
 use std::fmt;
 
@@ -20,8 +19,8 @@ pub struct FailedCondition {
     /// The offset that the leader has found: that of the key's newest record, or for
     /// [`Condition::End`] the end of the log's data. `None` if the key is absent.
     pub actual: Option<Offset>,
-    /// The key that the condition is about. For a fence or another [`Condition::Other`], that is not
-    /// the key of the record. `None` if the condition has no key, or if the record has several
+    /// The key that the condition is about. For a fence or another [`Condition::Other`], that is
+    /// not the key of the record. `None` if the condition has no key, or if the record has several
     /// conditions on other keys that the client could not read.
     pub key: Option<Bytes>,
     /// The record's conditions on other keys, while it is open which of them has failed.

@@ -165,8 +165,8 @@ impl Transport {
         let error = if error_code.is_none() {
             io::Error::other("it runs a release before 0.9.0. Finish the upgrade of all nodes")
         } else {
-            let text = "it does not let this node act for HTTP callers. Allow CLUSTER_ACTION to the \
-                        user as whom nodes connect to client listeners";
+            let text = "it does not let this node act for HTTP callers. Allow CLUSTER_ACTION to \
+                        the user as whom nodes connect to client listeners";
             io::Error::new(io::ErrorKind::InvalidData, text)
         };
         let address = self.address.clone();

@@ -609,9 +609,9 @@ keys! {
     HTTP_LISTENER = "http.listener",
         Kind::Text("host:port, or none"),
         Value("none"),
-        "The address of the [HTTP API](http.md) for keys, locks and the log. It has the encryption, \
-         the users and the ACLs of the first client listener. With port 0, the node picks a free \
-         port and logs it. An empty host means all interfaces.";
+        "The address of the [HTTP API](http.md) for keys, locks and the log. It has the \
+         encryption, the users and the ACLs of the first client listener. With port 0, the node \
+         picks a free port and logs it. An empty host means all interfaces.";
     COMMIT_SLOW = "commit.slow.ms", millisecond_range(0), Value("250"),
         "The threshold above which the node logs a commit as slow, along with its slowest stage. \
          The latency is measured from the receipt of the request to the response. At most one \

@@ -134,7 +134,7 @@ impl Voters {
         address.unwrap_or_default().to_owned()
     }
 
-    /// Returns the `HOST:PORT` of a node's HTTP API. See [`VotersBuilder::http`](crate::VotersBuilder::http).
+    /// Returns the `HOST:PORT` of a node's [HTTP API](crate::VotersBuilder::http).
     #[must_use]
     pub fn http_address(&self, id: NodeId) -> String {
         let address = self.node(id).settings.get("http.listener");

@@ -1,9 +1,9 @@
 //! Limits the memory and the scans that callers can cause.
 //!
-//! The server has one [`Budget`], and each caller a smaller one. A large body is charged to both for
-//! as long as it is in memory. Small bodies are free, because the number of connections bounds them.
-//! So a caller that uploads or reads slowly exhausts only its own budget, and never keeps a renewal
-//! or a small write from being served.
+//! The server has one [`Budget`], and each caller a smaller one. A large body is charged to both
+//! for as long as it is in memory. Small bodies are free, because the number of connections bounds
+//! them. So a caller that uploads or reads slowly exhausts only its own budget, and never keeps a
+//! renewal or a small write from being served.
 
 use crate::problem::{Code, Problem};
 use crate::response::{JSON_TYPE, Response, json_line, new_response};

@@ -2,10 +2,10 @@
 //!
 //! This crate is internal to Quorate, and its API may change in any release.
 //!
-//! The server is a thin layer over `quorate-client`, on one thread of its own. It authenticates each
-//! request (`callers`), and makes the call with a client that the leader authorizes as that caller.
-//! Everything that must outlast a request travels to the caller in a token (`tokens`), so any node
-//! can serve the next one.
+//! The server is a thin layer over `quorate-client`, on one thread of its own. It authenticates
+//! each request (`callers`), and makes the call with a client that the leader authorizes as that
+//! caller. Everything that must outlast a request travels to the caller in a token (`tokens`), so
+//! any node can serve the next one.
 //!
 //! ```text
 //! listener -> browsers -> callers -> routes -> keys, writes, lists, watch, log, leases -> Client

@@ -165,8 +165,8 @@ impl From<KeyError> for Problem {
             KeyError::Restored(offset) | KeyError::Compacted(offset) => Self::new(
                 Code::Gone,
                 format!(
-                    "the log has a gap at offset {offset}, because of a compaction or a restore, or \
-                     the position belongs to another log. Read it again with from=earliest"
+                    "the log has a gap at offset {offset}, because of a compaction or a restore, \
+                     or the position belongs to another log. Read it again with from=earliest"
                 ),
             ),
             KeyError::Failed(cause) => Self::new(refusal_code(cause), cause),

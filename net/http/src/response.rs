@@ -73,8 +73,9 @@ pub(crate) fn to_millis(duration: Duration) -> u64 {
     duration.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
-/// A member with a user's bytes, for `#[serde(flatten)]`. It is a string under its name if the bytes
-/// are UTF-8, and hexadecimal under `NAME_hex` otherwise, as in the output of `quorate list --json`.
+/// A member with a user's bytes, for `#[serde(flatten)]`. It is a string under its name if the
+/// bytes are UTF-8, and hexadecimal under `NAME_hex` otherwise, as in the output of `quorate list
+/// --json`.
 pub(crate) struct Text<'a> {
     name: &'static str,
     /// The bytes, or `None` for `null`.

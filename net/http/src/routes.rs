@@ -35,8 +35,8 @@ pub(crate) async fn respond(
         .unwrap_or_else(|problem| problem.to_response())
 }
 
-/// Calls the handler of `request`. All but those of single keys are boxed, so that the future of the
-/// most frequent requests stays small.
+/// Calls the handler of `request`. All but those of single keys are boxed, so that the future of
+/// the most frequent requests stays small.
 async fn route(request: Request) -> Result<Response, Problem> {
     let uri = request.head.uri.clone();
     let path = uri.path().strip_prefix("/v1/").unwrap_or_default();

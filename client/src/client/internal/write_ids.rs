@@ -17,8 +17,8 @@ use std::sync::Arc;
 const WRITE_ID_HEADER: &str = "idempotency-key";
 
 const UNCONDITIONAL_ERROR: KeyError = KeyError::Invalid(
-    "an idempotency key needs a write that cannot be stored twice. Require the offset of a key that \
-     it writes, or that a key which it sets is absent",
+    "an idempotency key needs a write that cannot be stored twice. Require the offset of a key \
+     that it writes, or that a key which it sets is absent",
 );
 
 /// The key by whose newest record a repetition is recognized.
@@ -72,8 +72,8 @@ impl Write {
 }
 
 impl Client {
-    /// Stores `writes` like [`Self::write`]. Also succeeds if an earlier call with the same `id` has
-    /// stored them, as long as their first conditional key has not been written since.
+    /// Stores `writes` like [`Self::write`]. Also succeeds if an earlier call with the same `id`
+    /// has stored them, as long as their first conditional key has not been written since.
     ///
     /// # Errors
     /// Fails unless a condition of `writes` rules out that they are stored twice. The outcome is

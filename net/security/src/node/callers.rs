@@ -1,8 +1,8 @@
 //! Authenticates the callers of the HTTP listener by the rules of a client listener.
 //!
 //! The HTTP listener terminates TLS and checks passwords itself, but authorizes nothing. It passes
-//! each [`Caller`] on to the leader in a delegated connection (`connection.rs`), where the same code
-//! checks its requests as those of any other client.
+//! each [`Caller`] on to the leader in a delegated connection (`connection.rs`), where the same
+//! code checks its requests as those of any other client.
 
 use super::guard::Gate;
 use super::principal::Principal;

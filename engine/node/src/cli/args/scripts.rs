@@ -79,7 +79,7 @@ pub(in crate::cli) struct LockArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The command measures all nodes for one interval. An address without a port stands for connections
-that were opened or closed meanwhile. The callers of the HTTP API have the client id \"http from IP\".
+that were opened or closed meanwhile. Callers of the HTTP API have the client id \"http from IP\".
 
 Examples:
   quorate top

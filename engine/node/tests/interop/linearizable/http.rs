@@ -47,7 +47,8 @@ impl HttpClient {
     fn send(&mut self, method_and_path: &str, header: &str, body: &str) -> Reply {
         self.addresses.rotate_left(1);
         let request = format!(
-            "{method_and_path} HTTP/1.1\r\n{header}Connection: close\r\nContent-Length: {}\r\n\r\n{body}",
+            "{method_and_path} HTTP/1.1\r\n{header}Connection: close\r\n\
+             Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
         let sent = || exchange_raw(&self.addresses[0], request.as_bytes(), TIMEOUT);

@@ -29,4 +29,6 @@ def before_call(_context, case, _arguments):
 command(
     ["run", f"{url}/v1/openapi.yaml", f"--url={url}", "--seed=1", "--max-examples=50", "--no-color"]
     + [f"--checks={','.join(CHECKS)}", "--exclude-operation-id=watch", "--generation-database=none"]
+    # The generator discards many of its own keys and ETags, which says nothing about the server.
+    + ["--suppress-health-check=filter_too_much"]
 )
