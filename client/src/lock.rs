@@ -20,6 +20,7 @@ mod cleanup;
 mod contender;
 mod expiry;
 mod fenced_records;
+mod foreign_keys;
 mod heartbeats;
 mod held;
 mod keys;

@@ -13,6 +13,7 @@
 //! the dead waiters as fast as those expire.
 
 use super::cleanup::{CleanupDuty, Phase};
+use super::foreign_keys::FOREIGN_KEYS_ERROR;
 use super::heartbeats::Claim;
 use super::held::Lock;
 use super::keys::{Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, renewed_key};
@@ -171,6 +172,9 @@ impl Contender {
                 ttl: heartbeat.ttl,
                 is_expiring: heartbeat.is_expiring,
             }));
+        }
+        if self.keys.has_foreign_key(&state).await? {
+            return Err(FOREIGN_KEYS_ERROR);
         }
         if let Some(heartbeat) = state.owners_heartbeat() {
             let (_, ttl) = self

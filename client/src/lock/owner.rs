@@ -108,6 +108,7 @@ impl OwnerReader {
         let keys = &self.keys;
         let mut state = keys.read_lock_state().await?;
         let wait = keys.check_owner_heartbeat(&state, *TTL_RANGE.end()).await?;
+        let is_foreign = keys.has_foreign_key(&state).await?;
         // Without a value to compare with, the next heartbeat of an expired owner ends the wait.
         let has_expired = state.heartbeat_lookup.entry.take().is_some() && wait.is_none();
         let wait = wait.unwrap_or(KeyChangeWait::new(
@@ -115,7 +116,10 @@ impl OwnerReader {
             &state.heartbeat_lookup,
             Duration::MAX,
         ));
-        let entry = state.lock_lookup.entry.filter(|_| !has_expired);
+        let entry = state
+            .lock_lookup
+            .entry
+            .filter(|_| !has_expired && !is_foreign);
         let owner = entry.map(|entry| LockOwner {
             name: entry.value,
             token: entry.offset,

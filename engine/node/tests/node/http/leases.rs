@@ -105,3 +105,39 @@ async fn registrations_of_both_clients_are_members_until_they_expire() -> TestRe
         .expect_problem(409, "lease_lost");
     Ok(())
 }
+
+#[test]
+fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat() -> TestResult {
+    let (_voter, curl) = one_node()?;
+    let keys = [
+        "doors/back/heartbeat",
+        "doors/front/lock",
+        "doors/side/lock",
+    ];
+    for key in keys {
+        curl.put(&format!("keys/{key}"), "closed").json();
+    }
+    for door in ["back", "front", "side"] {
+        let path = format!("locks/doors/{door}");
+        curl.post(&format!("{path}?ttl_ms=100&wait_ms=60000"), "")
+            .expect_problem(400, "invalid");
+        curl.get(&path).expect_problem(404, "absent");
+    }
+    assert_eq!(
+        curl.get("members?prefix=doors/").json()["members"],
+        json!([])
+    );
+    assert_eq!(
+        curl.get("log").json()["records"].as_array().map(Vec::len),
+        Some(3)
+    );
+
+    let acquire = || {
+        curl.post("locks/job?ttl_ms=100&wait_ms=60000", "")
+            .text("token")
+    };
+    let first = acquire();
+    curl.delete("keys/job/heartbeat").json();
+    assert_ne!(acquire(), first);
+    Ok(())
+}
