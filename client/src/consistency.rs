@@ -37,7 +37,7 @@ impl Consistency {
         if (fetched.committed_end.as_ref()).is_some_and(|end| end.offset >= self.consistent_from) {
             self.consistent_from = self.consistent_from.min(data_end);
         }
-        if skips_replaced || fetched.is_compacted {
+        if skips_replaced || fetched.compacted_end.is_some() {
             self.consistent_from = self.consistent_from.max(data_end);
         }
         self.needs_confirmation |= skips_replaced && fetched.has_uncommitted_skips;
@@ -61,7 +61,7 @@ mod tests {
                 log_start: Offset(0),
             },
             filter_end_offset: Offset(-1),
-            is_compacted,
+            compacted_end: is_compacted.then_some(Offset(data_end)),
             log_history_id: 1,
             replica_lag: None,
             record_age: None,

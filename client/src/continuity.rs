@@ -62,7 +62,7 @@ impl Continuity {
             }
         }
         let is_at_end = (Offset(0)..=spec.from_offset).contains(&end);
-        if self.skips != Skips::Refused || !fetched.is_compacted || is_at_end {
+        if self.skips != Skips::Refused || fetched.compacted_end.is_none() || is_at_end {
             return Ok(true);
         }
         if spec.options.prefers_uncompacted {

@@ -41,7 +41,7 @@ pub(crate) struct LogCursor {
     /// The end of the log's data in the last accepted response, or the highest offset before that.
     pub(crate) last_data_end: Offset,
     /// Whether the last response may lack overwritten values.
-    is_compacted: bool,
+    compacted_end: Option<Offset>,
     /// Whether any response has left out the keys above those that fill a page.
     pub(crate) has_omitted_keys: bool,
     pub(crate) continuity: Continuity,
@@ -71,7 +71,7 @@ impl LogCursor {
             undecoded_batches: Bytes::new(),
             scanned_end_offset: from,
             last_data_end: Offset(i64::MAX),
-            is_compacted: false,
+            compacted_end: None,
             has_omitted_keys: false,
             continuity: Continuity::new(skips),
             continues_list: false,
@@ -176,7 +176,12 @@ impl LogCursor {
 
     /// Returns whether the changes that were last decoded may lack overwritten values.
     pub(crate) fn is_compacted(&self) -> bool {
-        self.is_compacted
+        self.compacted_end.is_some()
+    }
+
+    /// Returns the offset before which [`Self::is_compacted`] applies.
+    pub(crate) fn compacted_end(&self) -> Option<Offset> {
+        self.compacted_end
     }
 
     /// Returns the length of the whole prefix, of which the node may get only the start.
@@ -233,7 +238,7 @@ impl LogCursor {
             other => other?,
         };
         self.replica_lag = fetched.replica_lag.unwrap_or_default();
-        self.is_compacted = false;
+        self.compacted_end = None;
         // For keys, the node itself reports a restore that may have lost a change.
         if !follows_keys && ![0, fetched.log_history_id].contains(&self.log_history_id) {
             return Err(KeyError::Restored(self.position()));
@@ -248,7 +253,8 @@ impl LogCursor {
             self.log_history_id = fetched.log_history_id;
             self.last_data_end = fetched.result.high_watermark;
             self.has_omitted_keys |= fetched.has_omitted_keys;
-            self.is_compacted = fetched.is_compacted && self.continuity.skips != Skips::Refused;
+            let may_skip = self.continuity.skips != Skips::Refused;
+            self.compacted_end = fetched.compacted_end.filter(|_| may_skip);
             self.scanned_end_offset = self.continuity.on_response(&mut self.next_fetch, &fetched);
             self.undecoded_batches = fetched.result.records;
         }
@@ -270,7 +276,7 @@ impl LogCursor {
         let fetch = &self.next_fetch;
         // A compaction hides a rollback, which the length of the log would otherwise show.
         let is_copy_in_doubt = self.continues_list
-            && (fetched.is_compacted || !self.is_consistent())
+            && (fetched.compacted_end.is_some() || !self.is_consistent())
             && may_be_rolled_back(fetch, fetched);
         if has_lost_keys || is_copy_in_doubt {
             // Each node cleans its log at its own time, so the leader may still have the changes.

@@ -81,8 +81,9 @@ pub(crate) struct FetchedRecords {
     pub(crate) result: FetchResult,
     /// The offset up to which the server has filtered the records, or -1.
     pub(crate) filter_end_offset: Offset,
-    /// Whether the server has read compacted records, if the Fetch has asked for the committed end.
-    pub(crate) is_compacted: bool,
+    /// The end of the compacted records, if the server has read some and the Fetch has asked for
+    /// the committed end.
+    pub(crate) compacted_end: Option<Offset>,
     pub(crate) log_history_id: i64,
     /// The time since the responding replica last had all committed records, or `None` if the
     /// leader has responded.
@@ -354,7 +355,7 @@ impl Session {
             log_start: partition.log_start_offset,
         };
         Ok(FetchedRecords {
-            is_compacted: report.has_read_compacted == Some(true),
+            compacted_end: report.compacted_end,
             replica_lag: report.replica_lag_ms.map(Duration::from_millis),
             record_age: report.record_age_ms.map(Duration::from_millis),
             expiry_start: report.expiry_start,

@@ -150,7 +150,7 @@ fn report_to_a_list_keeps_its_bytes() {
     partition.report_replica_lag(0x43);
     let expected = ConsumerReport {
         committed_end: Some(COMMITTED_END),
-        has_read_compacted: Some(true),
+        compacted_end: Some(Offset(0x41)),
         has_uncommitted_skips: true,
         replica_lag_ms: Some(0x43),
         ..Default::default()
@@ -169,7 +169,6 @@ fn report_of_an_age_keeps_its_bytes_and_is_no_lag() {
     partition.report_compacted_read(None);
     partition.report_record_age(0x51, Some(Offset(0x52)));
     let expected = ConsumerReport {
-        has_read_compacted: Some(false),
         record_age_ms: Some(0x51),
         expiry_start: Some(Offset(0x52)),
         ..Default::default()

@@ -75,8 +75,8 @@ impl KeyHistory {
                 ttl: record_ttl(record),
             })
         })?;
-        if self.cursor.is_compacted() {
-            self.complete_from = self.cursor.position();
+        if let Some(end) = self.cursor.compacted_end() {
+            self.complete_from = self.complete_from.max(end.min(self.cursor.position()));
         }
         Ok(Some(changes))
     }

@@ -110,6 +110,12 @@ fn position_is_gone_after_a_compaction() -> TestResult {
     voter.restart(1)?;
     curl.get(&format!("watch?from={position}"))
         .expect_problem(410, "gone");
+
+    // The history of a key names the end of the compacted part, and not that of the log.
+    let newer: i64 = curl.put("keys/newer", "").text("offset").parse()?;
+    let notice = run(voter.client(&["history", "newer"]), "", WAIT_TIMEOUT).stderr;
+    let end = notice.split([' ', ',']).find_map(|word| word.parse().ok());
+    assert!(end.is_some_and(|end: i64| end <= newer), "{notice}");
     Ok(())
 }
 

@@ -52,9 +52,9 @@ pub struct ObserverLag {
 pub struct ConsumerReport {
     /// The end of the node's committed log, if the request has asked for it and the node knows it.
     pub committed_end: Option<CommittedEnd>,
-    /// Whether the scan has read compacted records. Only a Fetch that gets the committed end
-    /// learns this, and a node of 0.8.0 tells only one with a key prefix.
-    pub has_read_compacted: Option<bool>,
+    /// The end of the compacted records, if the scan has read some. Only a Fetch that gets the
+    /// committed end learns this, and a node of 0.8.0 tells only one with a key prefix.
+    pub compacted_end: Option<Offset>,
     /// Whether a list may have skipped a value because of a record that is not committed.
     pub has_uncommitted_skips: bool,
     /// The milliseconds since the responding follower or observer last had all committed records,
@@ -118,7 +118,7 @@ impl FetchPartitionResponse {
                 epoch: self.snapshot_id.epoch,
                 checksum: self.slot_10062.0,
             }),
-            has_read_compacted: (compacted_end >= Offset(0)).then_some(compacted_end > Offset(0)),
+            compacted_end: (compacted_end > Offset(0)).then_some(compacted_end),
             has_uncommitted_skips: self.slot_10061.0 > 0,
             replica_lag_ms,
             record_age_ms,
@@ -135,7 +135,7 @@ impl FetchPartitionResponse {
     }
 
     /// Reports that a scan has read the compacted records that end at `end`, or none if that is
-    /// `None`. See [`ConsumerReport::has_read_compacted`].
+    /// `None`. See [`ConsumerReport::compacted_end`].
     pub fn report_compacted_read(&mut self, end: Option<Offset>) {
         self.snapshot_id.end_offset = end.unwrap_or(Offset(0));
     }
