@@ -364,7 +364,7 @@ components:
       name: ttl_ms
       in: query
       required: true
-      description: The time after which the lease ends unless it is renewed.
+      description: The time without a renewal after which another owner can take the name.
       schema: { type: integer, minimum: 100, maximum: 86400000 }
     Wait:
       name: wait_ms

@@ -5,6 +5,7 @@ import os
 import time
 from base64 import b64encode
 from http.client import HTTPException
+from ssl import SSLCertVerificationError
 from urllib.error import HTTPError
 from urllib.parse import quote, urlencode
 from urllib.request import Request, urlopen
@@ -34,6 +35,10 @@ def send(method, path, body=None, headers=(), timeout=15, **query):
         if isinstance(error, HTTPError) and error.headers["Content-Type"] == "application/problem+json":
             fields = json.load(error)
             problem = Problem(fields["code"], fields["detail"])
+        elif isinstance(getattr(error, "reason", None), SSLCertVerificationError):
+            problem = Problem("untrusted", f"{error.reason}. Name the quorum's CA in SSL_CERT_FILE")
+        elif isinstance(error, HTTPError) and error.code < 500:
+            problem = Problem("invalid", error)
         else:
             was_not_sent = isinstance(getattr(error, "reason", None), ConnectionRefusedError)
             problem = Problem("unavailable" if was_not_sent else "outcome_unknown", error)
@@ -71,7 +76,9 @@ def get(key):
 
 
 def put_if_unchanged(key, value, etag):
-    """Stores the value once if the key still has the ETag, or for None is absent. Returns whether it did."""
+    """Stores the value if the key still has the ETag, or for None is absent. Returns whether it did.
+
+    A retry would create the key again if another program has deleted it meanwhile."""
     condition = {"If-Match": etag} if etag else {"If-None-Match": "*"}
     try:
         repeat("PUT", "keys/" + key, value, {**condition, "Idempotency-Key": str(uuid4())})

@@ -68,6 +68,11 @@ pub(crate) async fn acquire(
             "the name has more than 1,024 bytes. Use a shorter one",
         ));
     }
+    if is_registration && name.ends_with(b"/") {
+        return Err(Problem::invalid(
+            "the path ends without the member's id. Add one",
+        ));
+    }
     let lease_request = LeaseRequest {
         name,
         ttl,

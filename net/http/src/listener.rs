@@ -4,6 +4,7 @@ use crate::callers::Peer;
 use crate::problem::{Code, Problem};
 use crate::routes;
 use crate::shared::Shared;
+use futures_util::FutureExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -18,7 +19,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -33,6 +34,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The time after which the kernel ends a connection whose peer is gone or has stopped reading.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The limits for discarding the rest of a refused request.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
+const LINGER_BYTES_MAX: u64 = 256 << 20;
 
 /// The size limit of a request's line and headers. It fits the longest URI that hyper parses.
 const HEAD_BYTES_MAX: usize = 72 << 10;
@@ -97,7 +102,7 @@ pub(crate) async fn serve(listeners: Vec<TcpListener>, shared: Arc<Shared>, max:
         let (ip, shared) = (address.ip().to_canonical(), Arc::clone(&shared));
         if counts.try_add(ip) {
             connections.spawn(async move {
-                let _ = serve_socket(stream, ip, shared, Admission::Served).await;
+                serve_socket(stream, ip, shared, Admission::Served).await;
                 ip
             });
             continue;
@@ -135,14 +140,33 @@ enum Admission {
     Refused,
 }
 
+/// Serves a connection, and then discards the rest of a refused request. Closing the socket at once
+/// would reset it, and a caller that is still sending would never read the refusal.
 async fn serve_socket(
-    stream: TcpStream,
+    mut stream: TcpStream,
+    ip: IpAddr,
+    shared: Arc<Shared>,
+    admission: Admission,
+) {
+    // Without the box, proving that the future is `Send` exceeds the compiler's recursion limit.
+    let served = serve_protocol(&mut stream, ip, Arc::clone(&shared), admission);
+    let _ = served.boxed().await;
+    let _ = stream.shutdown().await;
+    let (mut rest, mut sink) = (stream.take(LINGER_BYTES_MAX), tokio::io::sink());
+    tokio::select! {
+        _ = timeout(LINGER_TIMEOUT, tokio::io::copy(&mut rest, &mut sink)) => {}
+        () = shared.stopping() => {}
+    }
+}
+
+async fn serve_protocol(
+    stream: &mut TcpStream,
     ip: IpAddr,
     shared: Arc<Shared>,
     admission: Admission,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let socket = SockRef::from(&stream);
+    let socket = SockRef::from(&*stream);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(STALL_TIMEOUT))?;
     socket.set_tcp_user_timeout(Some(STALL_TIMEOUT))?;
     let Some(tls) = shared.gate.tls_config() else {

@@ -169,7 +169,16 @@ impl From<KeyError> for Problem {
                      or the position belongs to another log. Read it again with from=earliest"
                 ),
             ),
-            KeyError::Failed(cause) => Self::new(refusal_code(cause), cause),
+            KeyError::Failed(cause) => match refusal_code(cause) {
+                Code::Forbidden => Self::new(
+                    Code::Forbidden,
+                    format!(
+                        "the ACLs do not let this user, at this address, read or write a key of \
+                         the request. Check them with `quorate acl list` ({cause})"
+                    ),
+                ),
+                code => Self::new(code, cause),
+            },
             KeyError::Damaged(_) => Self::new(Code::Unavailable, error),
             // This includes any later kind of error, of which nothing is known here.
             _ => Self::new(Code::OutcomeUnknown, error),

@@ -18,8 +18,26 @@ pub(crate) struct WriteHeaders<'a> {
     idempotency_key: Option<&'a str>,
 }
 
+/// Returns whether the lowercase `name` is meant as a fence, a condition or a TTL, but is none.
+fn is_misspelt_header(name: &str) -> bool {
+    const GUARDS: [&str; 3] = ["quorate-lease", "if-match", "if-none-match"];
+    let unprefixed = name.strip_prefix("x-").or(name.strip_prefix("x_"));
+    let words = unprefixed.unwrap_or(name).split(['-', '_']);
+    let is_guard = GUARDS
+        .iter()
+        .any(|guard| guard.split('-').eq(words.clone()));
+    (is_guard || name.starts_with("quorate")) && !GUARDS.contains(&name)
+}
+
 impl<'a> WriteHeaders<'a> {
     pub(crate) fn parse(request: &'a Request) -> Result<Self, Problem> {
+        let mut names = request.head.headers.keys();
+        if let Some(name) = names.find(|name| is_misspelt_header(name.as_str())) {
+            return Err(Problem::invalid(format!(
+                "the header {name} would have no effect. A write takes Quorate-Lease, If-Match, \
+                 If-None-Match and Idempotency-Key, and a TTL as the parameter ttl_ms"
+            )));
+        }
         let lease = request.header("quorate-lease")?;
         let lease = lease.map(|text| Lease::decode("Quorate-Lease", text.as_bytes()));
         Ok(Self {

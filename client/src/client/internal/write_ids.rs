@@ -1,8 +1,8 @@
 //! Lets a caller repeat a conditional write whose outcome it does not know, through any client.
 //!
 //! The write carries an id in a record header, and has a condition that it makes false itself. So a
-//! repetition is never stored twice. If its condition fails, the client reads the key's newest
-//! record, and reports success if that has the id.
+//! repetition is not stored, unless a key that had to be absent is deleted again. If its condition
+//! fails, the client reads the key's newest record, and reports success if that has the id.
 
 use crate::cursor::LogCursor;
 use crate::pipeline::ReadPriority;
@@ -77,7 +77,7 @@ impl Client {
     ///
     /// # Errors
     /// Fails unless a condition of `writes` rules out that they are stored twice. The outcome is
-    /// unknown if a condition fails and the key cannot be read.
+    /// unknown if a condition fails and the key cannot be read in time.
     pub async fn write_with_id(
         &self,
         mut writes: Vec<Write>,
@@ -96,6 +96,8 @@ impl Client {
             Err(refusal @ KeyError::ConditionFailed(_)) => {
                 match self.find_stored_write(&witness, id).await {
                     Ok(offset) => offset.ok_or(refusal),
+                    // No retry could succeed, and this attempt has stored nothing.
+                    Err(error @ KeyError::Failed(_)) if !error.is_retriable() => Err(error),
                     Err(KeyError::Failed(cause)) => Err(KeyError::Unknown(cause)),
                     Err(other) => Err(KeyError::Unknown(Arc::new(ClientError::Disconnected {
                         address: self.connector.discovery.likely_leader(),

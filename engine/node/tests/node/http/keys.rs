@@ -55,6 +55,11 @@ fn requests_with_an_uncertain_meaning_store_nothing() -> TestResult {
         curl.header("If-Match: seventeen").put("keys/k", ""),
         curl.header("If-Match;").put("keys/k", ""),
         curl.header("Quorate-Lease;").put("keys/k", ""),
+        curl.header("Quorate_Lease: x").put("keys/k", ""),
+        curl.header("X-Quorate-Lease: x").put("keys/k", ""),
+        curl.header("Quorate-Ttl-Ms: 500").put("keys/k", ""),
+        curl.header("If_Match: \"1\"").put("keys/k", ""),
+        curl.post("members/workers/?ttl_ms=1000", "the id was empty"),
         curl.header("Content-Encoding: gzip").put("keys/k", ""),
         curl.header("Idempotency-Key: 1").put("keys/k", ""),
         curl.header("If-Match: 1")
@@ -70,6 +75,8 @@ fn requests_with_an_uncertain_meaning_store_nothing() -> TestResult {
         .expect_problem(405, "method_not_allowed");
     curl.get("kv/k").expect_problem(404, "no_such_endpoint");
     assert_eq!(curl.get("log").json()["records"], json!([]));
+    let from_proxy = curl.header("X-Quorate-Route: a").header("X_Request_Id: 1");
+    from_proxy.put("keys/k", "").json();
     Ok(())
 }
 
@@ -156,6 +163,21 @@ fn retry_with_an_idempotency_key_succeeds_at_any_node_until_the_key_changes() ->
     delete(1, "four").expect_problem(412, "condition_failed");
     create(1, "five", "v").json();
     delete(1, "three").expect_problem(412, "condition_failed");
+    Ok(())
+}
+
+#[test]
+fn retry_of_a_create_with_a_marker_does_not_bring_back_a_consumed_key() -> TestResult {
+    let (_voter, curl) = one_node()?;
+    let writes = json!({ "writes": [
+        { "key": "submitted/17", "value": "", "if_absent": true, "ttl_ms": 3_600_000 },
+        { "key": "jobs/17", "value": "run" },
+    ] });
+    let submit = || curl.header("Idempotency-Key: 1").post("write", &writes);
+    let offset = submit().text("offset");
+    curl.delete("keys/jobs/17").json();
+    assert_eq!(submit().text("offset"), offset);
+    curl.get("keys/jobs/17").expect_problem(404, "absent");
     Ok(())
 }
 

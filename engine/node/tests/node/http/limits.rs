@@ -46,6 +46,12 @@ fn chunked_bodies_upgrade_headers_and_garbage_do_no_harm() -> TestResult {
         400
     );
 
+    // Many libraries send the whole body before they read the response.
+    let mut eager = TcpStream::connect(voter.http_address(1))?;
+    eager.write_all(b"PUT /v1/keys/k HTTP/1.1\r\nContent-Length: 33554432\r\n\r\n")?;
+    eager.write_all(&vec![0; 32 << 20])?;
+    assert!(std::io::read_to_string(eager)?.starts_with("HTTP/1.1 413"));
+
     // A body that ends early must not be stored as a shorter value.
     let mut cut = TcpStream::connect(voter.http_address(1))?;
     cut.write_all(b"PUT /v1/keys/k HTTP/1.1\r\nContent-Length: 10\r\n\r\nshort")?;

@@ -241,3 +241,16 @@ fn open_http_port_beyond_loopback_is_refused_before_the_directory_exists() -> Te
     assert!(!nodes.dir(1).exists());
     Ok(())
 }
+
+#[test]
+fn retry_of_a_user_who_may_not_read_is_refused_instead_of_unknown() -> TestResult {
+    let quorum = SecretQuorum::start()?;
+    let writer = quorum.add_user("writer", &[]);
+    quorum.as_admin(&["acl", "add", "allow WRITE keys:in/ * User:writer"], "");
+    let create = writer
+        .header("If-None-Match: *")
+        .header("Idempotency-Key: 1");
+    create.put("keys/in/k", "").json();
+    create.put("keys/in/k", "").expect_problem(403, "forbidden");
+    Ok(())
+}
