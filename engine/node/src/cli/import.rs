@@ -13,6 +13,7 @@ use quorate_client::internal::belongs_to_lock;
 use quorate_client::{Client, KeyError, Write};
 use quorate_format::TTL_RANGE_MS;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Read};
 use std::time::Duration;
@@ -27,6 +28,10 @@ const RECORD_OVERHEAD_BYTES: usize = 32;
 #[serde(expecting = "the output of `quorate list --json`")]
 struct List {
     entries: Vec<Entry>,
+    #[serde(default)]
+    more: bool,
+    /// The HTTP API's form of `more`.
+    next_page: Option<IgnoredAny>,
 }
 
 /// An entry as it is printed.
@@ -39,7 +44,7 @@ struct EntryFields {
     value_hex: Option<String>,
     ttl_ms: Option<u32>,
     #[serde(rename = "offset")]
-    _offset: Option<i64>,
+    _offset: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -94,10 +99,14 @@ fn parse(bytes: &[u8]) -> Result<BTreeMap<Vec<u8>, Entry>, String> {
     if text.trim().is_empty() {
         return Err("it is empty. Check that `quorate list --json` has succeeded".to_owned());
     }
-    let mut entries = BTreeMap::new();
+    let (mut entries, mut has_more) = (BTreeMap::new(), false);
     for list in serde_json::Deserializer::from_str(&text).into_iter::<List>() {
         let list = list.map_err(|error| error.to_string())?;
+        has_more = list.more || list.next_page.is_some();
         entries.extend(list.entries.into_iter().map(|it| (it.key.clone(), it)));
+    }
+    if has_more {
+        tracing::warn!("the input is only a part of a list. Import its later pages too");
     }
     Ok(entries)
 }
@@ -187,6 +196,12 @@ mod tests {
         for bytes in [LIST.as_bytes(), marked.as_bytes(), &utf_16] {
             assert!(parse(bytes).unwrap().keys().eq([b"dir/"]));
         }
+    }
+
+    #[test]
+    fn list_may_come_from_the_http_api() {
+        let list = br#"{"entries":[{"key":"k","value":"","offset":"4"}],"next_page":null}"#;
+        assert!(parse(list).unwrap().keys().eq([b"k"]));
     }
 
     #[test]

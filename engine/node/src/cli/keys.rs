@@ -224,7 +224,8 @@ impl Printer {
         self.out.write_value(value)?;
         if let Some(left) = time_left.filter(|_| io::stdout().is_terminal()) {
             self.out.flush()?;
-            logging::say(&format!("expires in {:.1} s\n", left.as_secs_f64()));
+            let left = humantime::format_duration(Duration::from_secs(left.as_secs()));
+            logging::say(&format!("expires in {left}\n"));
         }
         Ok(())
     }

@@ -115,8 +115,8 @@ impl StartArgs {
         self.config.as_ref().filter(|_| !has_others)
     }
 
-    /// The environment variables that correspond to command-line flags rather than configuration
-    /// keys.
+    /// The environment variables of command-line flags and of the manual's recipes, which are no
+    /// configuration keys.
     pub(in crate::cli) const FLAG_ENV_VARS: &[&str] = &[
         "QUORATE_ID",
         "QUORATE_DIR",
