@@ -20,6 +20,7 @@ mod copy_state;
 mod describe;
 mod error;
 mod group;
+mod help;
 mod history;
 mod import;
 mod interruption;
@@ -52,14 +53,15 @@ use args::{
     SnapshotCommand,
 };
 use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use error::Failure;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
 
 /// Parses the process's arguments, runs the selected command, and returns its exit code.
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let matches = help::command_with_groups().try_get_matches();
+    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => return print_clap_error(&error),
     };
@@ -215,6 +217,7 @@ fn start_logging(cli: &Cli) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::Parser;
 
     fn fault(arguments: &[&str]) -> String {
         let arguments = std::iter::once(&"quorate").chain(arguments);

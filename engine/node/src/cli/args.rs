@@ -164,12 +164,12 @@ pub(super) enum Command {
     Security(SecurityCommand),
     /// Create a private CA, and TLS certificates for nodes and clients
     Certs(CertsArgs),
-    /// For existing installations: prepare a data directory for `quorate server`
+    /// Prepare a data directory for `quorate server`
     Format(FormatArgs),
     /// Print a random id, for use as a cluster id or directory id
     #[command(after_help = "Example:\n  quorate random-uuid")]
     RandomUuid,
-    /// For existing installations: run one node from a configuration file
+    /// Run one node from a configuration file
     Server(ServerArgs),
     /// Print a completion script for a shell
     #[command(after_help = "\
