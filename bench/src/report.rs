@@ -10,6 +10,7 @@ mod defects;
 mod etcd;
 mod failover;
 mod fleet;
+mod http;
 mod keys;
 mod kubernetes;
 mod libraries;
@@ -38,7 +39,7 @@ const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The pages of `report all`.
-const PAGES: [&str; 13] = [
+const PAGES: [&str; 14] = [
     "performance",
     "etcd",
     "kubernetes",
@@ -48,13 +49,14 @@ const PAGES: [&str; 13] = [
     "readers",
     "fleet",
     "keys",
+    "http",
     "calls",
     "security",
     "snapshots",
     "storage",
 ];
 
-const TOPICS: [&str; 14] = [
+const TOPICS: [&str; 15] = [
     "all",
     "performance",
     "storage",
@@ -65,6 +67,7 @@ const TOPICS: [&str; 14] = [
     "snapshots",
     "security",
     "keys",
+    "http",
     "calls",
     "libraries",
     "etcd",
@@ -197,6 +200,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         "etcd" => etcd::write(&report)?,
         "kubernetes" => kubernetes::write(&report)?,
         "keys" => keys::write(&report)?,
+        "http" => http::write(&report)?,
         "calls" => calls::write(&report)?,
         "defects" => defects::write(&report)?,
         "readers" => readers::write(&report)?,

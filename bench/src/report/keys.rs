@@ -86,34 +86,40 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
          The times of the start are medians of {starts} rounds.\n{INDEX_METHOD_TEXT}\n\
          The raw data are [the rounds of the calls](data/keys-rounds.json) and \
          [the last table](data/keys-index.csv).\n",
-        ratio_table(&calls),
-        call_table(&calls),
+        ratio_table(&calls, &COMPARED_CALLS, "256 in flight: rate"),
+        call_table(&calls, "256 in flight: calls/s"),
         index_table(&index),
     ))
 }
 
-fn ratio_table(rows: &[Row]) -> String {
+pub(super) fn ratio_table(
+    rows: &[Row],
+    compared: &[(&str, &str)],
+    rate_heading: &'static str,
+) -> String {
     let find = |name| rows.iter().find(|row| row.name == name);
-    let pairs = COMPARED_CALLS.map(|(ours, other)| find(ours).zip(find(other)));
-    table::from_rows(pairs.into_iter().flatten(), |(ours, other)| {
+    let pairs = compared
+        .iter()
+        .filter_map(|(ours, other)| find(*ours).zip(find(*other)));
+    table::from_rows(pairs, |(ours, other)| {
         let p50 = ratios(&ours.p50_us, &other.p50_us);
         let rate = ratios(&ours.calls_per_s, &other.calls_per_s);
         [
             ("call", ours.name.clone()),
             ("relative to", other.name.clone()),
             ("one client: p50", median_and_range(p50, 2)),
-            ("256 in flight: rate", median_and_range(rate, 2)),
+            (rate_heading, median_and_range(rate, 2)),
         ]
     })
 }
 
-fn call_table(rows: &[Row]) -> String {
+pub(super) fn call_table(rows: &[Row], rate_heading: &'static str) -> String {
     let cell = |rounds: &[f64]| median_and_range(rounds.to_vec(), 0);
     table::from_rows(rows, |row| {
         [
             ("call", row.name.clone()),
             ("one client: p50 us", cell(&row.p50_us)),
-            ("256 in flight: calls/s", cell(&row.calls_per_s)),
+            (rate_heading, cell(&row.calls_per_s)),
         ]
     })
 }
