@@ -1,4 +1,4 @@
-# Builds the manual as a book. docs/releasing.md says how to switch on its publication.
+# Builds the manual as a book. docs/internals/releasing.md says how to switch on its publication.
 name: book
 
 on:

@@ -230,7 +230,7 @@ pub fn damage_all(logs: &[Log], step: usize, table: &mut Table) -> Vec<String> {
 }
 
 impl Log {
-    /// Returns whether the guarantees in docs/log.md allow `outcome` for this damage.
+    /// Returns whether the guarantees in docs/internals/log.md allow `outcome` for this damage.
     fn may_be(&self, outcome: Outcome, kind: &str, damage: Damage) -> bool {
         match outcome {
             Outcome::Refused | Outcome::RefusedOnRead | Outcome::Harmless => true,

@@ -1,7 +1,7 @@
 //! Tests with a disk that silently loses, corrupts or misdirects flushed writes.
 //!
 //! Each fault must be harmless, or be detected by recovery or by a read. The only exceptions are
-//! those in docs/log.md, which cannot be distinguished from a write torn by a crash.
+//! those in docs/internals/log.md, which cannot be distinguished from a write torn by a crash.
 
 use super::damage::{Log, Outcome, Table, check_damage, damage_all, logs, outcome};
 use super::disk::{Mistake, TestDisk};
@@ -118,7 +118,7 @@ fn lost_or_misdirected_write_loses_at_most_the_last_write_group() {
 }
 
 /// The disk reports a flush as successful without persisting the data, which violates assumption D1
-/// in docs/log.md. The newest write group may be lost, but no wrong data may be served.
+/// in docs/internals/log.md. The newest write group may be lost, but no wrong data may be served.
 #[test]
 fn falsely_acknowledged_flush_loses_at_most_the_last_write_group() {
     for script in scripts() {

@@ -123,10 +123,13 @@ fn documented_corrupt_log_error_matches_the_real_message() {
         dir().to_str().unwrap(),
         "/var/lib/quorate/__cluster_metadata-0",
     );
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/log.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/internals/log.md");
     let page = std::fs::read_to_string(page).unwrap();
     let words: Vec<&str> = page.split_whitespace().collect();
-    assert!(words.join(" ").contains(&text), "docs/log.md lacks: {text}");
+    assert!(
+        words.join(" ").contains(&text),
+        "docs/internals/log.md lacks: {text}"
+    );
 }
 
 /// Checks that recovery truncates garbage past the last write whose recovery metadata reached the

@@ -1,5 +1,5 @@
-//! Compatibility tests that run third-party software against `quorate-etcd`. docs/testing.md lists
-//! the required tools.
+//! Compatibility tests that run third-party software against `quorate-etcd`.
+//! docs/internals/testing.md lists the required tools.
 
 mod applications;
 mod archived;

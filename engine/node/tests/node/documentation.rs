@@ -151,7 +151,7 @@ fn every_test_named_in_cases_md_exists() {
 /// A test is linked either as a scenario file, or by its name to the source file that defines it.
 #[test]
 fn every_documented_kip_595_rule_links_to_its_code_and_test() {
-    let page = Page::read("docs/kip-595.md").text;
+    let page = Page::read("docs/internals/kip-595.md").text;
     let is_rule = |line: &&str| line.starts_with("| ") && !line.starts_with("| **");
     let rows = Vec::from_iter(page.lines().filter(is_rule).skip(1));
     assert!(rows.len() >= 20, "{} rules", rows.len());
@@ -159,7 +159,7 @@ fn every_documented_kip_595_rule_links_to_its_code_and_test() {
         let cells = Vec::from_iter(row.split('|'));
         assert!(cells[3].contains(".rs)"), "{row} links to no code");
         for link in cells[4].trim().split(", ") {
-            let (name, file) = link.split_once("](../").expect(row);
+            let (name, file) = link.split_once("](../../").expect(row);
             let file = file.trim_end_matches(')');
             let source = Page::read(file).text;
             let function = format!("fn {}(", name.trim_matches(['[', '`']));

@@ -9,6 +9,7 @@ mod existing;
 mod keys;
 mod own_certificates;
 mod security;
+mod tutorial;
 
 use super::pages::{Block, Page, pages};
 use crate::common::{
@@ -27,6 +28,7 @@ use std::thread;
 
 const DEPLOY: &str = "docs/deploy/README.md";
 const HELM: &str = "docs/deploy/helm.md";
+const TUTORIAL: &str = "docs/tutorial.md";
 const SETUP: &str = "docs/setup.md";
 const VOTERS: &str = "docs/voters.md";
 const REPAIR: &str = "docs/repair.md";
@@ -44,16 +46,19 @@ const ON_KUBERNETES: &str = "packaging/helm/tests runs these steps on a real clu
 const RUN: &[(&str, &str)] = &[
     // tests/host/readme.rs also runs them in their order, on the default ports.
     ("README.md", "Quick start"),
+    (TUTORIAL, "Try a local quorum"),
+    (TUTORIAL, "Start a secured quorum"),
+    (TUTORIAL, "Back up and restore"),
     ("docs/http.md", "Keys"),
     ("docs/http.md", "Atomic writes"),
     ("docs/http.md", "Locks and registrations"),
     ("docs/http.md", "The log"),
-    ("docs/keys.md", "Switch conditions on"),
+    ("docs/upgrade.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
     ("docs/keys.md", "Export and import"),
     ("docs/keys.md", "Run a command under a lock"),
     ("docs/expiry.md", "Give a key a time to live"),
-    ("docs/expiry.md", "Switch expiry on"),
+    ("docs/upgrade.md", "Switch expiry on"),
     // tests/host/secured_examples.rs runs these two.
     (DEPLOY, "Start the voters"),
     (DEPLOY, "Add a user"),
@@ -156,26 +161,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/benchmarks.md",
-        "Single calls",
-        "needs quorate-bench: bench/tests/long/calls.rs runs it",
-    ),
-    (
-        "docs/benchmarks.md",
-        "Many readers",
-        "needs quorate-bench: bench/tests/long/readers.rs runs it",
-    ),
-    (
-        "docs/benchmarks.md",
-        "A fleet of workers",
-        "needs quorate-bench: bench/tests/long/fleet.rs runs it",
-    ),
-    (
-        "docs/benchmarks.md",
         "A flamegraph of a running node",
         "needs perf",
     ),
     (
-        "docs/kip-595.md",
+        "docs/internals/kip-595.md",
         "A map of KIP-595",
         "takes a release build of the simulator",
     ),
@@ -185,14 +175,14 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ("docs/etcd-migration.md", "Move in", ETCD),
     ("docs/etcd-migration.md", "Move out", ETCD),
     ("docs/etcd-security.md", "Users and roles", ETCD),
-    ("docs/etcd-migration.md", "Versions of the state", ETCD),
+    ("docs/upgrade.md", "Versions of the state", ETCD),
     (
         "CONTRIBUTING.md",
         "Build and test",
         "runs all tests, this one too",
     ),
     (
-        "docs/testing.md",
+        "docs/internals/testing.md",
         "Search for rare failures",
         "runs the long tests",
     ),
@@ -242,7 +232,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "needs a cluster: tests/host/kubernetes.rs runs the commands of the pods",
     ),
     (
-        "docs/simulator.md",
+        "docs/internals/simulator.md",
         "Coverage",
         "builds the simulator for coverage",
     ),

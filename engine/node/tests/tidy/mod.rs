@@ -318,21 +318,22 @@ fn replica_crate_uses_no_thread_file_socket_or_ring() {
     }
 }
 
-/// The order of the table in docs/ARCHITECTURE.md tells readers which dependencies are allowed.
+/// The order of the table in docs/internals/ARCHITECTURE.md tells readers which dependencies are
+/// allowed.
 #[test]
 fn architecture_doc_lists_the_crates_in_dependency_order() {
-    let page = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/ARCHITECTURE.md")).unwrap();
     let row = |(dir, name): &(&str, &str)| {
         let at = page.find(&format!("| `{dir}` | {name} |"));
-        at.unwrap_or_else(|| panic!("docs/ARCHITECTURE.md has no row for {dir}, {name}"))
+        at.unwrap_or_else(|| panic!("docs/internals/ARCHITECTURE.md has no row for {dir}, {name}"))
     };
     assert!(PACKAGES.iter().map(row).is_sorted());
 }
 
-/// Checks the references of the form `file`: `function` in docs/ARCHITECTURE.md.
+/// Checks the references of the form `file`: `function` in docs/internals/ARCHITECTURE.md.
 #[test]
 fn functions_named_in_the_architecture_doc_exist() {
-    let page = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/ARCHITECTURE.md")).unwrap();
     let parts: Vec<&str> = page.split('`').collect();
     let mut named = 0;
     for part in parts.windows(3).filter(|part| part[1] == ": ") {

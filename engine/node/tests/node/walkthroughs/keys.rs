@@ -75,13 +75,16 @@ fn documented_curl_commands_work() -> TestResult {
 
 #[test]
 fn documented_key_commands_work() -> TestResult {
-    let [commands, switch] = ["Commands", "Switch conditions on"]
-        .map(|section| blocks("docs/keys.md", section).remove(0).code);
-    let expiry = ["Switch expiry on", "Give a key a time to live"]
-        .map(|section| blocks("docs/expiry.md", section).remove(0).code);
+    let [commands, switch, switch_expiry, ttl] = [
+        ("docs/keys.md", "Commands"),
+        ("docs/upgrade.md", "Switch conditions on"),
+        ("docs/upgrade.md", "Switch expiry on"),
+        ("docs/expiry.md", "Give a key a time to live"),
+    ]
+    .map(|(page, section)| blocks(page, section).remove(0).code);
     let scripts = ["Export and import", "Run a command under a lock"]
         .map(|section| blocks("docs/keys.md", section).remove(0).code);
-    let code = with_true_offset(&commands) + &switch + &expiry.concat() + &scripts.concat();
+    let code = with_true_offset(&commands) + &switch + &switch_expiry + &ttl + &scripts.concat();
     let code = code + "quorate get maintenance; quorate get backup/state";
     let printed = on_new_dev(&code, 1)?;
     for part in [

@@ -12,7 +12,8 @@ use std::str::FromStr;
 /// The id of the node that begins as an observer.
 pub(super) const OBSERVER: NodeId = 4;
 
-/// One step of an operator. Its text is the name under which `docs/simulator.md` describes it.
+/// One step of an operator. Its text is the name under which `docs/internals/simulator.md`
+/// describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Restart(NodeId),
