@@ -41,7 +41,7 @@ fn recovery_refuses_a_segment_overwritten_with_another_segment() {
             .iter()
             .filter(|(name, _)| name.ends_with(".log"))
             .collect();
-        assert!(segments.len() > 3);
+        assert!(segments.len() >= 2, "no segment can overwrite another");
         for (from, content) in &segments {
             for (to, _) in segments.iter().filter(|(to, _)| to != from) {
                 let image = log.disk.duplicate();
