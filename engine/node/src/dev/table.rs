@@ -273,7 +273,7 @@ mod tests {
             "page     http://127.0.0.1:9241/",
             "stop     Ctrl-C stops all voters; their data stays",
         ];
-        assert_eq!(lines[lines.len() - 4..], last);
+        assert_eq!(lines[lines.len() - last.len()..], last);
     }
 
     #[test]

@@ -91,21 +91,22 @@ fn new_base_port_or_directory_regenerates_all_config_files() {
 }
 
 #[test]
-fn old_config_files_gain_an_admin_listener_unless_edited() {
+fn old_config_files_gain_the_newer_listeners_unless_edited() {
     let dir = tempfile::tempdir().unwrap();
     create_quorum(dir.path(), 9092, 2);
-    let without = |id: NodeId| {
+    let without = |id: NodeId, keys: &[&str]| {
         let path = properties_path(dir.path(), id);
         let text = fs::read_to_string(&path).unwrap();
-        let lines = text.lines().filter(|line| !line.starts_with("admin."));
+        let is_kept = |line: &&str| !keys.iter().any(|key| line.starts_with(key));
+        let lines = text.lines().filter(is_kept);
         fs::write(
             &path,
             lines.map(|line| format!("{line}\n")).collect::<String>(),
         )
         .unwrap();
     };
-    without(1);
-    without(2);
+    without(1, &["admin.", "http."]);
+    without(2, &["http."]);
     let layout = QuorumLayout::load_existing(&options(dir.path())).unwrap();
     let pages: Vec<_> = layout
         .voters
@@ -114,6 +115,7 @@ fn old_config_files_gain_an_admin_listener_unless_edited() {
         .collect();
     let expected = ["http://127.0.0.1:9242/", "http://127.0.0.1:9243/"];
     assert_eq!(pages, expected.map(|page| Some(page.to_owned())));
+    assert!(layout.voters.iter().all(|voter| voter.http_url().is_some()));
 }
 
 #[test]
