@@ -40,8 +40,8 @@ pub(crate) struct LogCursor {
     scanned_end_offset: Offset,
     /// The end of the log's data in the last accepted response, or the highest offset before that.
     pub(crate) last_data_end: Offset,
-    /// Whether the last response may lack overwritten values.
-    compacted_end: Option<Offset>,
+    /// The offset before which the last response may lack overwritten values.
+    pub(crate) compacted_end: Option<Offset>,
     /// Whether any response has left out the keys above those that fill a page.
     pub(crate) has_omitted_keys: bool,
     pub(crate) continuity: Continuity,
@@ -177,11 +177,6 @@ impl LogCursor {
     /// Returns whether the changes that were last decoded may lack overwritten values.
     pub(crate) fn is_compacted(&self) -> bool {
         self.compacted_end.is_some()
-    }
-
-    /// Returns the offset before which [`Self::is_compacted`] applies.
-    pub(crate) fn compacted_end(&self) -> Option<Offset> {
-        self.compacted_end
     }
 
     /// Returns the length of the whole prefix, of which the node may get only the start.

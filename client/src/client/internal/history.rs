@@ -75,7 +75,7 @@ impl KeyHistory {
                 ttl: record_ttl(record),
             })
         })?;
-        if let Some(end) = self.cursor.compacted_end() {
+        if let Some(end) = self.cursor.compacted_end {
             self.complete_from = self.complete_from.max(end.min(self.cursor.position()));
         }
         Ok(Some(changes))
