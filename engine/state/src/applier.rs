@@ -47,7 +47,7 @@ pub fn apply_batch<S: StateMachine>(
     if header.is_control() || header.count == 0 {
         return Ok(None);
     }
-    let mut records = SmallVec::<[_; 4]>::new();
+    let mut records = SmallVec::<_, 4>::new();
     for stored in decompressor.records(batch).map_err(io::Error::other)? {
         let stored = stored.map_err(io::Error::other)?;
         records.push((

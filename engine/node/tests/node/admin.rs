@@ -33,10 +33,10 @@ fn version_output_and_metric_show_the_release_and_git_commit() -> TestResult {
     let commit = quorate_observe::version::COMMIT;
     let has_repository = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.git")).exists();
     assert!(commit.len() == 7 || !has_repository, "{commit:?}");
-    let expected = format!("quorate 0.8.0+{commit}");
+    let expected = format!("quorate 0.9.0+{commit}");
     assert_eq!(version.trim_end(), expected.trim_end_matches('+'));
     let metrics = get(&voters.admin_address(1), "/metrics")?.body;
-    let sample = format!("quorate_build_info{{version=\"0.8.0\",commit=\"{commit}\"}} 1");
+    let sample = format!("quorate_build_info{{version=\"0.9.0\",commit=\"{commit}\"}} 1");
     assert!(metrics.contains(&sample), "{metrics}");
     Ok(())
 }

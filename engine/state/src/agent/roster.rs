@@ -130,7 +130,7 @@ impl PeerReports {
         let others = self.reports_by_node.values();
         let paces = others.filter_map(|heard| heard.voter_apply_progress(cx.now.instant));
         let paces = paces.chain(own.is_keeping_up.then_some(own));
-        let mut applied: SmallVec<[Offset; 8]> = paces.map(|pace| pace.applied_offset).collect();
+        let mut applied: SmallVec<Offset, 8> = paces.map(|pace| pace.applied_offset).collect();
         applied.sort_unstable();
         applied.get(cx.raft().voters().majority() - 1).copied()
     }

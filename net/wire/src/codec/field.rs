@@ -11,7 +11,7 @@ use std::ops::{Deref, DerefMut};
 pub type Name = CompactString;
 
 /// A vector that stores one element inline, to avoid allocations on the Produce path.
-pub type Few<T> = SmallVec<[T; 1]>;
+pub type Few<T> = SmallVec<T, 1>;
 
 /// The API version and encoding style with which fields are read and written.
 #[derive(Clone, Copy, Debug)]
