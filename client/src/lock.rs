@@ -40,9 +40,9 @@ pub use owner::{LockOwner, LockOwners};
 pub use registration::Registration;
 
 pub(crate) use cleanup::Phase;
-#[cfg(feature = "internal")]
-pub(crate) use keys::QUEUE_SUFFIX;
 pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, expiring_registration_ttl, heartbeat_ttl};
+#[cfg(feature = "internal")]
+pub(crate) use keys::{QUEUE_SUFFIX, is_claim_id, is_heartbeat_of_claim, parse_queue};
 pub(crate) use owner::OwnerReader;
 pub(crate) use registration::{RegistrationRequest, remove_if_expired};
 pub(crate) use renewer::RENEWALS_PER_TTL;

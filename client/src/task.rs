@@ -56,6 +56,6 @@ pub(crate) fn task_dropped_error() -> ClientError {
 }
 
 /// Locks state that tasks share, even if one of them has panicked.
-pub(crate) fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

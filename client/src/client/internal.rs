@@ -18,6 +18,7 @@ mod write_ids;
 
 pub use crate::fetched_batch::FetchedBatch;
 pub use crate::lock::{GrantedLease, Lease, LeaseRequest};
+pub use crate::task::lock_ignoring_poison;
 pub use access::access_storage_request;
 pub use batch_stream::{BatchSource, BatchStream, BatchStreamError};
 pub use history::{KeyHistory, PastChange};

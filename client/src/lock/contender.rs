@@ -173,7 +173,7 @@ impl Contender {
                 is_expiring: heartbeat.is_expiring,
             }));
         }
-        if self.keys.has_foreign_key(&state).await? {
+        if state.has_foreign_queue() || self.keys.has_foreign_owner(&state).await? {
             return Err(FOREIGN_KEYS_ERROR);
         }
         if let Some(heartbeat) = state.owners_heartbeat() {

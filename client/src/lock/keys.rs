@@ -101,6 +101,26 @@ pub(crate) fn heartbeat_ttl(value: &[u8]) -> Option<Duration> {
     Some(Heartbeat::parse(value)?.ttl)
 }
 
+/// Returns whether `text` is the id of a client's claim or of a lease.
+pub(crate) fn is_claim_id(text: &str) -> bool {
+    let is_hex = |digits: &str| u64::from_str_radix(digits, 16).is_ok();
+    text.split_once('-').is_some_and(|(client, number)| {
+        (client == "lease" || client.len() == 16 && is_hex(client)) && is_hex(number)
+    })
+}
+
+/// Returns the ids of the waiters, or `None` if `value` is not a queue.
+pub(crate) fn parse_queue(value: &[u8]) -> Option<impl Iterator<Item = &str>> {
+    let ids = str::from_utf8(value).ok()?.split(' ');
+    ids.clone().all(is_claim_id).then_some(ids)
+}
+
+/// Returns whether a claim has written this value of a heartbeat, beyond doubt.
+#[cfg(feature = "internal")]
+pub(crate) fn is_heartbeat_of_claim(value: &[u8]) -> bool {
+    Heartbeat::parse(value).is_some_and(|heartbeat| is_claim_id(heartbeat.claim_id))
+}
+
 /// The keys of a lock as a client has read them, not necessarily at the same moment.
 pub(super) struct LockState {
     pub(super) lock_lookup: Lookup,
@@ -111,13 +131,16 @@ pub(super) struct LockState {
 
 impl LockState {
     pub(super) fn waiters(&self) -> impl Iterator<Item = &str> {
-        let value = self
-            .queue_lookup
-            .entry
-            .as_ref()
-            .map(|entry| &entry.value[..]);
-        let text = str::from_utf8(value.unwrap_or_default());
-        text.unwrap_or_default().split_ascii_whitespace()
+        let entry = self.queue_lookup.entry.as_ref();
+        (entry
+            .and_then(|entry| parse_queue(&entry.value))
+            .into_iter())
+        .flatten()
+    }
+
+    /// Returns whether the queue's key holds an application's data.
+    pub(super) fn has_foreign_queue(&self) -> bool {
+        self.queue_lookup.entry.is_some() && self.waiters().next().is_none()
     }
 
     pub(super) fn queue_position(&self, id: &str) -> Option<usize> {

@@ -13,12 +13,13 @@ use crate::settings::Settings;
 use aws_lc_rs::digest::{Context, SHA256};
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
+use quorate_client::internal::lock_ignoring_poison;
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_security::tls_parts::PeerVerification;
 use quorate_security::{Caller, CallerRefusal, ClientSecurity, Gate};
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
@@ -32,10 +33,6 @@ const FAILED_LOGIN_DELAY: Duration = Duration::from_millis(100);
 
 /// The number of remembered logins at which all are forgotten. A log has at most 20,000 users.
 const LOGINS_MAX: usize = 40_000;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The other end of a connection.
 pub(crate) struct Peer {
@@ -147,7 +144,7 @@ impl Callers {
     fn check_admitted(&self, peer: &Peer, caller: Option<&Caller>) -> Result<(), Problem> {
         if let Some((chain, verification)) = &peer.certificates
             && let Some(tls) = self.gate.tls_config()
-            && let Err(error) = lock(verification).revalidate_client(&tls, chain)
+            && let Err(error) = lock_ignoring_poison(verification).revalidate_client(&tls, chain)
         {
             let text = format!("the client's certificate is no longer trusted: {error}");
             return Err(Problem::new(Code::Forbidden, text));
@@ -168,7 +165,9 @@ impl Callers {
         let digest = digest.finish();
         // A password that was set again to the same text has a new credential, and is hashed again.
         let remembered = || {
-            let caller = lock(&self.logins).get(digest.as_ref()).cloned()?;
+            let caller = lock_ignoring_poison(&self.logins)
+                .get(digest.as_ref())
+                .cloned()?;
             let is_outdated = matches!(
                 self.gate.readmit(&caller, ip),
                 Err(CallerRefusal::WrongLogin)
@@ -187,7 +186,7 @@ impl Callers {
         let (result, turn) = hashing.await.map_err(|_| Problem::stopping())?;
         match result {
             Ok(caller) => {
-                let mut logins = lock(&self.logins);
+                let mut logins = lock_ignoring_poison(&self.logins);
                 if logins.len() >= LOGINS_MAX {
                     logins.clear();
                 }
@@ -206,7 +205,7 @@ impl Callers {
         let sender = caller.map(|caller| caller.to_sender(ip));
         let user = sender.map(|it| (it.principal, it.former_principal, it.user_since));
         let key = (ip, user);
-        let mut accounts = lock(&self.accounts);
+        let mut accounts = lock_ignoring_poison(&self.accounts);
         if let Some(account) = accounts.get(&key) {
             return Arc::clone(account);
         }

@@ -1,12 +1,11 @@
 //! Gets, puts and deletes one key, whose value is the raw body.
 
 use crate::budget::charged;
+use crate::json_bytes::Text;
 use crate::preconditions::Preconditions;
 use crate::problem::{Code, Problem};
 use crate::request::Request;
-use crate::response::{
-    OffsetText, Response, Text, insert_etag, insert_header, new_response, to_millis,
-};
+use crate::response::{OffsetText, Response, insert_etag, insert_header, new_response, to_millis};
 use crate::writes::{WriteHeaders, stored_response};
 use bytes::Bytes;
 use hyper::StatusCode;

@@ -1,10 +1,11 @@
 //! Locks and registrations, which a caller holds as a lease that it renews through any node.
 
 use crate::budget::charged_json_response;
+use crate::json_bytes::Text;
 use crate::lists::PAGE_BYTES_MAX;
 use crate::problem::{Code, Problem};
 use crate::request::Request;
-use crate::response::{OffsetText, Response, Text, json_response, new_response, to_millis};
+use crate::response::{OffsetText, Response, json_response, new_response, to_millis};
 use crate::tokens::Token;
 use bytes::Bytes;
 use hyper::StatusCode;

@@ -15,6 +15,7 @@
 mod browsers;
 mod budget;
 mod callers;
+pub mod json_bytes;
 mod keys;
 mod leases;
 mod listener;

@@ -1,9 +1,10 @@
 //! Lists the keys with a prefix, one page for each request.
 
 use crate::budget::charged_json_response;
+use crate::json_bytes::Text;
 use crate::problem::Problem;
 use crate::request::Request;
-use crate::response::{OffsetText, Response, Text, to_millis};
+use crate::response::{OffsetText, Response, to_millis};
 use crate::tokens::{NextPage, Token, WatchPosition};
 use quorate_client::{Entry, ListOptions};
 use serde::Serialize;

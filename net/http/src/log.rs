@@ -1,9 +1,10 @@
 //! Appends a record to the log, and reads the log's records.
 
 use crate::budget::charged_json_response;
+use crate::json_bytes::Text;
 use crate::problem::Problem;
 use crate::request::{Request, parse_offset};
-use crate::response::{OffsetText, Response, Text};
+use crate::response::{OffsetText, Response};
 use crate::tokens::{LogPosition, Token};
 use crate::writes::{WriteHeaders, stored_response};
 use quorate_client::internal::ResumableReader;

@@ -3,7 +3,8 @@
 //! Only [`Code::OutcomeUnknown`] leaves open whether a write is stored. Every other code means that
 //! the request has stored nothing.
 
-use crate::response::{Response, Text, insert_header, new_response};
+use crate::json_bytes::Text;
+use crate::response::{Response, insert_header, new_response};
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};

@@ -1,4 +1,4 @@
-//! Builds responses, and the JSON forms of bytes and offsets.
+//! Builds responses, and the JSON form of offsets.
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -6,7 +6,7 @@ use http_body_util::{Either, Full, StreamBody};
 use hyper::body::Frame;
 use hyper::header::{self, HeaderName, HeaderValue};
 use quorate_client::Offset;
-use serde::ser::{Serialize, SerializeMap, Serializer};
+use serde::ser::{Serialize, Serializer};
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::time::Duration;
@@ -71,37 +71,4 @@ impl Serialize for OffsetText {
 
 pub(crate) fn to_millis(duration: Duration) -> u64 {
     duration.as_millis().try_into().unwrap_or(u64::MAX)
-}
-
-/// A member with a user's bytes, for `#[serde(flatten)]`. It is a string under its name if the
-/// bytes are UTF-8, and hexadecimal under `NAME_hex` otherwise, as in the output of `quorate list
-/// --json`.
-pub(crate) struct Text<'a> {
-    name: &'static str,
-    /// The bytes, or `None` for `null`.
-    bytes: Option<&'a [u8]>,
-}
-
-impl<'a> Text<'a> {
-    pub(crate) fn named(name: &'static str, bytes: Option<&'a [u8]>) -> Self {
-        Self { name, bytes }
-    }
-
-    pub(crate) fn key(bytes: &'a [u8]) -> Self {
-        Self::named("key", Some(bytes))
-    }
-}
-
-impl Serialize for Text<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(1))?;
-        match self.bytes.map(str::from_utf8).transpose() {
-            Ok(text) => map.serialize_entry(self.name, &text)?,
-            Err(_) => {
-                let hex = data_encoding::HEXLOWER.encode(self.bytes.unwrap_or_default());
-                map.serialize_entry(&format!("{}_hex", self.name), &hex)?;
-            }
-        }
-        map.end()
-    }
 }

@@ -5,11 +5,10 @@
 //! few seconds. The next Fetch is sent only when the caller has taken the previous line.
 
 use crate::budget::charged;
+use crate::json_bytes::Text;
 use crate::problem::Problem;
 use crate::request::Request;
-use crate::response::{
-    OffsetText, Response, Text, insert_header, json_line, new_response, to_millis,
-};
+use crate::response::{OffsetText, Response, insert_header, json_line, new_response, to_millis};
 use crate::tokens::{Token, WatchPosition};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};

@@ -1,12 +1,13 @@
 //! Atomic writes and renewals of several keys, and the headers that any write can have.
 
+use crate::json_bytes::decode_bytes;
 use crate::preconditions::Preconditions;
 use crate::problem::{Code, Problem};
 use crate::request::{Request, parse_offset};
 use crate::response::{OffsetText, Response, json_response};
 use crate::tokens::Token;
 use aws_lc_rs::digest::{SHA256, digest};
-use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
+use data_encoding::HEXLOWER;
 use quorate_client::internal::Lease;
 use quorate_client::{Client, Condition, KeyError, Offset, Renewal, Write};
 use serde::{Deserialize, Serialize};
@@ -20,13 +21,20 @@ pub(crate) struct WriteHeaders<'a> {
 
 /// Returns whether the lowercase `name` is meant as a fence, a condition or a TTL, but is none.
 fn is_misspelt_header(name: &str) -> bool {
-    const GUARDS: [&str; 3] = ["quorate-lease", "if-match", "if-none-match"];
+    const GUARDS: [&str; 4] = [
+        "quorate-lease",
+        "if-match",
+        "if-none-match",
+        "idempotency-key",
+    ];
+    const TYPOS_MAX: usize = 2;
     let unprefixed = name.strip_prefix("x-").or(name.strip_prefix("x_"));
-    let words = unprefixed.unwrap_or(name).split(['-', '_']);
-    let is_guard = GUARDS
-        .iter()
-        .any(|guard| guard.split('-').eq(words.clone()));
-    (is_guard || name.starts_with("quorate")) && !GUARDS.contains(&name)
+    let unprefixed = unprefixed.unwrap_or(name);
+    // The distance is too costly for the headers that every request has.
+    let is_near_guard = (unprefixed.starts_with(['i', 'q']) || name.ends_with("lease"))
+        && !GUARDS.contains(&name)
+        && (GUARDS.iter()).any(|guard| strsim::osa_distance(guard, unprefixed) <= TYPOS_MAX);
+    is_near_guard || name == "lease" || name.starts_with("quorate") && !GUARDS.contains(&name)
 }
 
 impl<'a> WriteHeaders<'a> {
@@ -68,6 +76,7 @@ impl<'a> WriteHeaders<'a> {
         client: &Client,
         mut writes: Vec<Write>,
     ) -> Result<Offset, KeyError> {
+        client.refuse_puts_to_locks(&writes).await?;
         // The fence is checked first, so that an owner without the lock does not keep retrying
         // another condition.
         if let Some((fence, first)) = self.fence().zip(writes.first_mut()) {
@@ -108,24 +117,9 @@ pub(crate) fn stored_response(offset: Offset) -> Response {
     })
 }
 
-/// Returns the bytes that a JSON object gives as `NAME` or as `NAME_hex`, if it has either.
-fn text_or_hex(
-    name: &str,
-    text: Option<String>,
-    hex: Option<String>,
-) -> Result<Option<Vec<u8>>, Problem> {
-    match (text, hex) {
-        (text, None) => Ok(text.map(String::into_bytes)),
-        (None, Some(hex)) => (HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).map(Some))
-            .map_err(|error| Problem::invalid(format!("{name}_hex is not hexadecimal: {error}"))),
-        (Some(_), Some(_)) => Err(Problem::invalid(format!(
-            "give {name} or {name}_hex, not both"
-        ))),
-    }
-}
-
 fn required_key(text: Option<String>, hex: Option<String>) -> Result<Vec<u8>, Problem> {
-    let key = text_or_hex("key", text, hex)?.filter(|key| !key.is_empty());
+    let key = decode_bytes("key", text, hex).map_err(Problem::invalid)?;
+    let key = key.filter(|key| !key.is_empty());
     key.ok_or_else(|| Problem::invalid("a key is missing or empty. Give key or key_hex"))
 }
 
@@ -192,10 +186,8 @@ fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<
 impl WriteItem {
     fn into_write(self) -> Result<Write, Problem> {
         let key = required_key(self.key, self.key_hex)?;
-        let mut write = match (
-            text_or_hex("value", self.value, self.value_hex)?,
-            self.delete,
-        ) {
+        let value = decode_bytes("value", self.value, self.value_hex).map_err(Problem::invalid)?;
+        let mut write = match (value, self.delete) {
             (Some(value), false) => Write::put(key, value),
             (None, true) => Write::delete(key),
             _ => {

@@ -3,12 +3,13 @@
 use super::args::{BootstrapAddresses, HistoryArgs};
 use super::connect::{connect_reader, run_client_command};
 use super::error::Failure;
-use super::output::{Output, escape_control_chars, serialize_bytes};
+use super::output::{Output, escape_control_chars};
 use crate::logging;
 use quorate_archive::format_time;
 use quorate_archive::progress::Meter;
 use quorate_client::Client;
 use quorate_client::internal::PastChange;
+use quorate_http::json_bytes::serialize_bytes;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use std::io;
 use std::os::unix::ffi::OsStrExt;

@@ -12,6 +12,7 @@ use quorate_archive::progress::Meter;
 use quorate_client::internal::belongs_to_lock;
 use quorate_client::{Client, KeyError, Write};
 use quorate_format::TTL_RANGE_MS;
+use quorate_http::json_bytes::decode_bytes;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -55,13 +56,13 @@ struct Entry {
     ttl_ms: Option<u32>,
 }
 
-fn decode_bytes(name: &str, text: Option<String>, hex: Option<String>) -> Result<Vec<u8>, String> {
-    match (text, hex) {
-        (Some(text), None) => Ok(text.into_bytes()),
-        (None, Some(hex)) => (data_encoding::HEXLOWER_PERMISSIVE.decode(hex.as_bytes()))
-            .map_err(|_| format!("`{name}_hex` is not hexadecimal")),
-        _ => Err(format!("an entry needs either `{name}` or `{name}_hex`")),
-    }
+fn required_bytes(
+    name: &str,
+    text: Option<String>,
+    hex: Option<String>,
+) -> Result<Vec<u8>, String> {
+    decode_bytes(name, text, hex)?
+        .ok_or_else(|| format!("an entry needs either `{name}` or `{name}_hex`"))
 }
 
 impl TryFrom<EntryFields> for Entry {
@@ -72,8 +73,8 @@ impl TryFrom<EntryFields> for Entry {
             return Err("`ttl_ms` must be between 100 ms and 30 days".to_owned());
         }
         Ok(Self {
-            key: decode_bytes("key", fields.key, fields.key_hex)?,
-            value: decode_bytes("value", fields.value, fields.value_hex)?,
+            key: required_bytes("key", fields.key, fields.key_hex)?,
+            value: required_bytes("value", fields.value, fields.value_hex)?,
             ttl_ms: fields.ttl_ms,
         })
     }

@@ -3,12 +3,13 @@
 use super::args::{BootstrapAddresses, KeyCommand};
 use super::connect::{connect_reader, run_client_command as run_on_quorum};
 use super::error::Failure;
-use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
+use super::output::{Output, escape_control_chars, exit_when_stdout_closes};
 use crate::logging;
 use quorate_client::{
     Client, ClientError, Condition, Entry, KeyError, ListOptions, Listing, Watch, Write,
 };
 use quorate_format::BATCH_BYTES_MAX;
+use quorate_http::json_bytes::serialize_bytes;
 use quorate_raft::Offset;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
@@ -77,8 +78,9 @@ async fn execute(
                 Write::put(key.as_bytes(), arg_bytes_or_default(value, input)),
                 Write::only_if,
             );
-            let write = ttl.iter().copied().fold(write, Write::with_ttl);
-            printer.print_write_result(client.write(&[write]).await)
+            let writes = [ttl.iter().copied().fold(write, Write::with_ttl)];
+            client.refuse_puts_to_locks(&writes).await?;
+            printer.print_write_result(client.write(&writes).await)
         }
         KeyCommand::Delete {
             key, prefix: true, ..

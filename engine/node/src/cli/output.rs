@@ -3,7 +3,6 @@
 use super::CliError;
 use quorate_raft::Offset;
 use rustix::event::{PollFd, PollFlags, poll};
-use serde::ser::SerializeMap;
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, StdoutLock, Write};
 use std::sync::LazyLock;
@@ -101,23 +100,6 @@ pub(super) fn escape_control_chars(bytes: &[u8]) -> Cow<'_, str> {
         }
     }
     text.into()
-}
-
-/// Serializes `bytes` as a string under `name`, or as hexadecimal under `<name>_hex` if they are
-/// not valid UTF-8.
-pub(super) fn serialize_bytes<M: SerializeMap>(
-    map: &mut M,
-    name: &str,
-    bytes: Option<&[u8]>,
-) -> Result<(), M::Error> {
-    match bytes.map(std::str::from_utf8) {
-        None => map.serialize_entry(name, &None::<()>),
-        Some(Ok(text)) => map.serialize_entry(name, text),
-        Some(Err(_)) => {
-            let hex = data_encoding::HEXLOWER.encode(bytes.unwrap_or_default());
-            map.serialize_entry(&format!("{name}_hex"), &hex)
-        }
-    }
 }
 
 /// Prints `lines` to standard output and flushes it.

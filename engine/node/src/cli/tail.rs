@@ -3,10 +3,11 @@
 use super::CliError;
 use super::args::{BootstrapAddresses, TailArgs};
 use super::connect::{connect_reader, run_client_command as run_on_quorum};
-use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
+use super::output::{Output, escape_control_chars, exit_when_stdout_closes};
 use quorate_client::internal::{BatchSource, BatchStream, BatchStreamError};
 use quorate_client::{Client, ClientError, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, decode_metadata_record};
+use quorate_http::json_bytes::serialize_bytes;
 use quorate_raft::Offset;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};

@@ -101,9 +101,9 @@ async fn leave_dead_owner_and_waiters(client: &Client) -> TestResult {
     let keys = [
         Write::put("job/lock", "dead"),
         Write::put("job/heartbeat", "1000 a"),
-        Write::put("job/.waiters", "b c"),
-        Write::put("job/.waiters/b", "1000 b"),
-        Write::put("job/.waiters/c", "1000 c"),
+        Write::put("job/.waiters", "lease-b lease-c"),
+        Write::put("job/.waiters/lease-b", "1000 lease-b"),
+        Write::put("job/.waiters/lease-c", "1000 lease-c"),
     ];
     client.write(&keys).await?;
     Ok(())
@@ -216,9 +216,9 @@ async fn waiters_that_leave_a_free_lock_unclaimed_are_skipped_and_removed() -> T
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let exited_waiters = [
-        Write::put("job/.waiters", "b c"),
-        Write::put("job/.waiters/b", "3600000 b"),
-        Write::put("job/.waiters/c", "3600000 c"),
+        Write::put("job/.waiters", "lease-b lease-c"),
+        Write::put("job/.waiters/lease-b", "3600000 lease-b"),
+        Write::put("job/.waiters/lease-c", "3600000 lease-c"),
     ];
     client.write(&exited_waiters).await?;
     let began = tokio::time::Instant::now();

@@ -57,6 +57,11 @@ fn requests_with_an_uncertain_meaning_store_nothing() -> TestResult {
         curl.header("Quorate-Lease;").put("keys/k", ""),
         curl.header("Quorate_Lease: x").put("keys/k", ""),
         curl.header("X-Quorate-Lease: x").put("keys/k", ""),
+        curl.header("Qourate-Lease: x").put("keys/k", ""),
+        curl.header("Quorat-Lease: x").put("keys/k", ""),
+        curl.header("Lease: x").put("keys/k", ""),
+        curl.header("If-Macth: \"1\"").put("keys/k", ""),
+        curl.header("Idempotence-Key: 1").put("keys/k", ""),
         curl.header("Quorate-Ttl-Ms: 500").put("keys/k", ""),
         curl.header("If_Match: \"1\"").put("keys/k", ""),
         curl.post("members/workers/?ttl_ms=1000", "the id was empty"),
@@ -76,6 +81,7 @@ fn requests_with_an_uncertain_meaning_store_nothing() -> TestResult {
     curl.get("kv/k").expect_problem(404, "no_such_endpoint");
     assert_eq!(curl.get("log").json()["records"], json!([]));
     let from_proxy = curl.header("X-Quorate-Route: a").header("X_Request_Id: 1");
+    let from_proxy = from_proxy.header("X-Release: 7").header("If-Range: \"1\"");
     from_proxy.put("keys/k", "").json();
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Locks and registrations, together with those of the Rust client.
 
 use super::one_node;
-use crate::common::keys::client_of;
-use crate::common::{Curl, TestResult, s, voters, wait_for};
+use crate::common::keys::{client_of, set_policy};
+use crate::common::{Curl, TestResult, WAIT_TIMEOUT, run, s, voter, voters, wait_for};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,6 +131,13 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
         curl.get("log").json()["records"].as_array().map(Vec::len),
         Some(3)
     );
+    for queue in ["alice bob", ""] {
+        let offset = curl.put("keys/desk/.waiters", queue).text("offset");
+        curl.post("members/desk?ttl_ms=100&wait_ms=60000", "")
+            .expect_problem(400, "invalid");
+        let entries = &curl.get("keys?prefix=desk/").json()["entries"];
+        assert_eq!(entries[0]["offset"], json!(offset));
+    }
 
     let acquire = || {
         curl.post("locks/job?ttl_ms=100&wait_ms=60000", "")
@@ -139,5 +146,54 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
     let first = acquire();
     curl.delete("keys/job/heartbeat").json();
     assert_ne!(acquire(), first);
+    Ok(())
+}
+
+#[test]
+fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let lease = curl.post("locks/job?ttl_ms=600000", "a").text("lease");
+    for key in ["job/lock", "job/heartbeat", "job/.waiters"] {
+        curl.put(&format!("keys/{key}"), "mine")
+            .expect_problem(400, "invalid");
+        let writes = json!({ "writes": [{ "key": key, "value": "mine" }] });
+        curl.post("write", writes).expect_problem(400, "invalid");
+        let refusal = run(voter.client(&["put", key, "mine"]), "", WAIT_TIMEOUT).stderr;
+        assert!(refusal.contains("would overwrite the value"), "{refusal}");
+    }
+    assert_eq!(curl.get("locks/job").text("owner"), "a");
+    curl.put("keys/job/state", "running").json();
+    for key in ["heartbeat", "heartbeat", "lock"] {
+        curl.put(&format!("keys/sensor/{key}"), "1700 rpm").json();
+    }
+    curl.delete(&format!("leases/{lease}"));
+    curl.put("keys/job/lock", "mine").json();
+    Ok(())
+}
+
+#[test]
+fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> TestResult {
+    let eager = "metadata.log.max.record.bytes.between.snapshots=1";
+    let mut voter = voter().http().setting(eager).start()?;
+    let curl = Curl::to_node(&voter, 1);
+    curl.put("keys/door/lock", "closed").json();
+    curl.put("keys/door/colour", "red").json();
+    curl.put("keys/door/colour", "blue").json();
+    let acquire = |name| curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "");
+    let first = acquire("job").text("token");
+    curl.delete("keys/job/heartbeat").json();
+    curl.put("keys/last/lock", "closed").json();
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
+    wait_for("the compaction", || {
+        let records = &curl.get("log").json()["records"];
+        (!records.to_string().contains("\"red\"")).then_some(())
+    });
+    // The leader's memory would still have the original records.
+    voter.stop(1)?;
+    voter.restart(1)?;
+
+    acquire("door").expect_problem(400, "invalid");
+    acquire("last").expect_problem(400, "invalid");
+    assert_ne!(acquire("job").text("token"), first);
     Ok(())
 }
