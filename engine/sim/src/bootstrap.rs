@@ -102,6 +102,7 @@ mod tests {
             500_000_072,
             500_002_597,
             700_002_029,
+            2_701_090_808,
         ]) {
             assert_eq!(violation(seed, None), None, "seed {seed}");
         }

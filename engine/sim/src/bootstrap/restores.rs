@@ -212,7 +212,8 @@ fn check_restored_log_start(
         let is_wrong = match raft.restore_gap() {
             RestoreGapState::Settled => {
                 let has_moved = *agreed.get_or_insert(start) != start;
-                has_moved && !is_compacted(site, *host) || !is_after_gap || is_early
+                // A compaction moves the start to a later epoch, which no clock has chosen.
+                (has_moved || is_early) && !is_compacted(site, *host) || !is_after_gap
             }
             RestoreGapState::Open => is_after_gap,
             RestoreGapState::Agreed => false,
