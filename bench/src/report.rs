@@ -18,8 +18,6 @@ mod origin;
 mod performance;
 mod readers;
 mod security;
-mod snapshots;
-mod storage;
 
 use crate::commands::local_quorum::failover::defect::Defect;
 use crate::measure::Outcome;
@@ -39,7 +37,7 @@ const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The pages of `report all`.
-const PAGES: [&str; 14] = [
+const PAGES: [&str; 12] = [
     "performance",
     "etcd",
     "kubernetes",
@@ -52,19 +50,15 @@ const PAGES: [&str; 14] = [
     "http",
     "calls",
     "security",
-    "snapshots",
-    "storage",
 ];
 
-const TOPICS: [&str; 15] = [
+const TOPICS: [&str; 13] = [
     "all",
     "performance",
-    "storage",
     "failover",
     "defects",
     "readers",
     "fleet",
-    "snapshots",
     "security",
     "keys",
     "http",
@@ -85,9 +79,6 @@ pub(crate) struct Arguments {
     /// Directory for the logs that are measured; it must be on the disk in question
     #[arg(long, default_value = ".")]
     dir: PathBuf,
-    /// Pairs of blocks for each row of the storage report
-    #[arg(long, default_value_t = 12)]
-    pairs: usize,
     /// Measure only these parts of the performance report; the others keep their figures
     #[arg(long, value_delimiter = ',')]
     part: Vec<performance::Part>,
@@ -114,9 +105,6 @@ pub(crate) struct Arguments {
     /// `quorate` beside this program
     #[arg(long, value_name = "PATH")]
     quorate: Option<String>,
-    /// An older `quorate` program, with which the report `readers` compares
-    #[arg(long, value_name = "PATH")]
-    baseline: Option<PathBuf>,
     /// Program of quorate-etcd, for the report `defects`. Default: the one beside this program
     #[arg(long, value_name = "PATH")]
     quorate_etcd: Option<PathBuf>,
@@ -134,9 +122,6 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.quorate.is_some() && !matches!(topic, "keys" | "defects" | "readers" | "fleet") {
         let error = "only `keys`, `defects`, `readers` and `fleet` take --quorate. Leave it out";
         return Err(error.into());
-    }
-    if arguments.baseline.is_some() && !matches!(topic, "readers" | "all") {
-        return Err("only the report `readers` takes --baseline. Leave it out".into());
     }
     let names_member = arguments.quorate_etcd.is_some() || arguments.etcd.is_some();
     if names_member && arguments.topic != "defects" {
@@ -193,8 +178,6 @@ fn write(report: Report<'_>) -> Outcome<()> {
     let mut missed = Vec::new();
     let text = match report.topic {
         "performance" => performance::write(&report, &mut missed)?,
-        "storage" => storage::write(&report)?,
-        "snapshots" => snapshots::write(&report)?,
         "security" => security::write(&report)?,
         "libraries" => libraries::write(&report)?,
         "etcd" => etcd::write(&report)?,
@@ -208,7 +191,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         _ => failover::write(&report)?,
     };
     fs::write(&path, text)?;
-    if matches!(report.topic, "failover" | "defects" | "readers" | "fleet") {
+    if report.topic != "performance" {
         performance::update_front_page(&report)?;
     }
     println!("{}", path.display());
@@ -295,6 +278,15 @@ impl Report<'_> {
     fn save_json(&self, what: &str, figures: &impl Serialize) -> Outcome<()> {
         let text = serde_json::to_string_pretty(figures)? + "\n";
         Ok(fs::write(self.file_path(what, "json"), text)?)
+    }
+
+    /// Returns the figures that [`Self::save_and_link_figures`] has stored, or none.
+    fn read_figures<T: DeserializeOwned>(&self) -> Outcome<Vec<T>> {
+        let path = self.file_path("figures", "json");
+        if !path.exists() {
+            return Ok(Vec::new());
+        }
+        Ok(serde_json::from_slice(&fs::read(path)?)?)
     }
 
     /// Stores all figures of a page in one file, and returns a paragraph that links to that file.

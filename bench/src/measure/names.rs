@@ -4,6 +4,7 @@ use clap::ValueEnum;
 
 pub(crate) const FLOOR: &str = "floor: no protocol";
 pub(crate) const QUORATE: &str = "Quorate";
+pub(crate) const QUORATE_POLLING: &str = "Quorate, polling";
 pub(crate) const BASELINE: &str = "Quorate, baseline";
 pub(crate) const QUORATE_UNBATCHED: &str = "Quorate, single requests";
 pub(crate) const BASELINE_UNBATCHED: &str = "Quorate, baseline, single requests";

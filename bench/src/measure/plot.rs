@@ -61,74 +61,34 @@ pub(crate) struct Labels<'a> {
 /// A named series of (x, y) points.
 pub(crate) type Series = (String, Vec<(f64, f64)>);
 
-/// Draws side-by-side bar charts, each with one bar per entry of `names`. All bars start at zero.
-/// A panel whose caption ends in "/s" shows a rate, and any other shows a time.
-pub(crate) fn bar_chart(
-    path: &Path,
-    caption: &str,
-    names: &[&str],
-    panels: &[(&str, Vec<Option<f64>>)],
-) -> Outcome<()> {
-    const NAMES_WIDTH: i32 = 220;
-    const PANEL_WIDTH: i32 = 260;
-    let root = new_canvas(path, 110 + 36 * names.len() as u32, caption)?;
-    let write = |text: &str, at| root.draw(&Text::new(text, at, FONT));
-    let tops = || (96..).step_by(36);
-    for (name, top) in names.iter().zip(tops()) {
-        write(name, (MARGIN, top + 6))?;
-    }
-    let pens = pens::choose(names.iter().copied());
-    for (number, (caption, figures)) in (0..).zip(panels) {
-        let left = NAMES_WIDTH + number * PANEL_WIDTH;
-        write(caption, (left, 50))?;
-        write(
-            if caption.ends_with("/s") {
-                "(higher is better)"
-            } else {
-                LOWER_IS_BETTER
-            },
-            (left, 70),
-        )?;
-        let largest = figures.iter().flatten().copied().fold(1.0, f64::max);
-        for ((figure, top), pen) in figures.iter().zip(tops()).zip(&pens) {
-            let Some(figure) = figure else { continue };
-            let right = left + (figure / largest * f64::from(PANEL_WIDTH - 80)) as i32;
-            let colour = pen.colour.mix(if pen.is_dashed { 0.7 } else { 1.0 });
-            root.draw(&Rectangle::new(
-                [(left, top), (right, top + 24)],
-                colour.filled(),
-            ))?;
-            write(&format!("{figure:.0}"), (right + 6, top + 6))?;
-        }
-    }
-    Ok(root.present()?)
-}
-
 /// Draws a line chart with logarithmic axes, on which lower is better.
 pub(crate) fn line_chart(path: &Path, labels: &Labels<'_>, series: &[Series]) -> Outcome<()> {
-    line_charts(path, labels, &[(labels.y, series.to_vec())])
+    let panel = Panel {
+        x: labels.x,
+        y: labels.y,
+        series: series.to_vec(),
+    };
+    line_charts(path, labels.caption, &[panel])
 }
 
-/// Draws line charts side by side, with the same logarithmic axes and the same series. Each panel
-/// has its own label for the y axis.
-pub(crate) fn line_charts(
-    path: &Path,
-    labels: &Labels<'_>,
-    panels: &[(&str, Vec<Series>)],
-) -> Outcome<()> {
-    let points = || {
-        panels
-            .iter()
-            .flat_map(|(_, series)| series)
-            .flat_map(|(_, points)| points)
-    };
-    let x = padded_range(points().map(|(x, _)| *x));
-    let y = padded_range(points().map(|(_, y)| *y));
-    let (root, pens) = canvas_with_legend(path, HEIGHT, labels, &panels[0].1)?;
-    for (area, (y_label, series)) in root.split_evenly((1, panels.len())).iter().zip(panels) {
+/// One chart of a plot, with the labels of its axes.
+pub(crate) struct Panel<'a> {
+    pub(crate) x: &'a str,
+    pub(crate) y: &'a str,
+    pub(crate) series: Vec<Series>,
+}
+
+/// Draws line charts with logarithmic axes side by side. Their series must have the same names.
+pub(crate) fn line_charts(path: &Path, caption: &str, panels: &[Panel<'_>]) -> Outcome<()> {
+    let (root, pens) = canvas_with_legend(path, HEIGHT, caption, &panels[0].series)?;
+    for (area, panel) in root.split_evenly((1, panels.len())).iter().zip(panels) {
+        let series = &panel.series;
+        let points = || series.iter().flat_map(|(_, points)| points);
+        let x = padded_range(points().map(|(x, _)| *x));
+        let y = padded_range(points().map(|(_, y)| *y));
         let mut chart = chart_builder(area)
             .build_cartesian_2d(log_axis(&x, 14 / panels.len()), log_axis(&y, 11))?;
-        draw_axes(&mut chart, labels.x, y_label)?;
+        draw_axes(&mut chart, panel.x, panel.y)?;
         let mut lines = Vec::from_iter(series.iter().zip(&pens));
         lines.sort_by_key(|(_, pen)| pen.is_emphasized());
         for ((_, points), pen) in lines {
@@ -153,7 +113,7 @@ pub(crate) fn time_chart(
         .chain(events.iter().map(|(at, _)| *at))
         .fold(1.0, f64::max);
     let y = padded_range(points().map(|(_, y)| y));
-    let (root, pens) = canvas_with_legend(path, HEIGHT, labels, series)?;
+    let (root, pens) = canvas_with_legend(path, HEIGHT, labels.caption, series)?;
     let lanes = event_label_rows(events, end);
     let mut chart = chart_builder(&root)
         .margin_top(8 + LABEL_ROW_HEIGHT * lanes.iter().flatten().max().map_or(0, |top| top + 1))
@@ -219,14 +179,10 @@ fn new_canvas<'a>(path: &'a Path, height: u32, caption: &str) -> Outcome<Area<'a
 fn canvas_with_legend<'a>(
     path: &'a Path,
     height: u32,
-    labels: &Labels<'_>,
+    caption: &str,
     series: &[Series],
 ) -> Outcome<(Area<'a>, Vec<Pen>)> {
-    let root = new_canvas(
-        path,
-        height,
-        &format!("{} {LOWER_IS_BETTER}", labels.caption),
-    )?;
+    let root = new_canvas(path, height, &format!("{caption} {LOWER_IS_BETTER}"))?;
     let pens = pens::choose(series.iter().map(|(name, _)| &**name));
     let mut left = MARGIN;
     let mut top = 52;

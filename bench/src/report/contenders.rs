@@ -1,4 +1,4 @@
-//! Runs the commands that compare this build with another build and with etcd.
+//! Runs the commands that compare this build with etcd.
 
 use super::Report;
 use super::origin::{Provenance, commit_of, etcd_version};
@@ -12,7 +12,6 @@ use std::path::Path;
 pub(super) fn measure<Row: Serialize + DeserializeOwned>(
     report: &Report<'_>,
     quick_flags: &str,
-    baseline: Option<&Path>,
     data: &str,
 ) -> Outcome<()> {
     let arguments = report.arguments;
@@ -22,10 +21,6 @@ pub(super) fn measure<Row: Serialize + DeserializeOwned>(
     if let Some(program) = &arguments.quorate {
         flags.push(format!("--quorate={program}"));
         origin.commit = commit_of(Path::new(program));
-    }
-    if let Some(program) = baseline {
-        flags.push(format!("--baseline={}", program.display()));
-        others.push(format!("{} as the baseline", commit_of(program)));
     }
     if cfg!(debug_assertions) {
         others.push("a debug build of the clients".to_owned());

@@ -15,7 +15,7 @@ const QUICK_FLAGS: &str = "--workers 3,10 --seconds 1 --restarts 1 --phases rest
 /// Runs the benchmark, unless the report is only redrawn, and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     if !report.arguments.redraw {
-        contenders::measure::<PhaseResult>(report, QUICK_FLAGS, None, "phases")?;
+        contenders::measure::<PhaseResult>(report, QUICK_FLAGS, "phases")?;
     }
     let results: Vec<PhaseResult> = table::read_rows(&report.file_path("phases", "csv"))?;
     let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;

@@ -11,7 +11,7 @@ const INTRODUCTION: &str = "\
 This page compares [`quorate-engine`](../docs/embedding.md) with the Raft libraries openraft and
 dragonboat. `socket` is a commit of a client on three plain Quorate servers. `control` is a second
 embedded quorum, so its ratios show the noise. A ratio proves nothing unless it is further from 1
-than the control's. Both rivals are development versions, which the method names.\n\n";
+than the control's. dragonboat is a development version.\n\n";
 
 const METHOD: &str = "\
 - Each system has three processes, TCP on loopback, and an fsync before it acknowledges. They share
@@ -35,7 +35,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
 
     let figures = report.measure_rounds(&format!("libraries --rounds {rounds} --millis {ms}"))?;
     let origin = Provenance {
-        others: "openraft 0.10.0-alpha.37, dragonboat v4.0.0-20221229082114".to_owned(),
+        others: "openraft 0.10.2, dragonboat v4.0.0-20221229082114".to_owned(),
         ..Provenance::now(report, "libraries")?
     };
     Ok(format!(

@@ -1,35 +1,27 @@
-//! The performance report. It compares commits with the hardware baseline and with other systems,
-//! and shows the effects of background work and settings.
+//! The performance report, which compares commits with the floor and with other systems.
 //!
 //! Each part stores its results in a CSV file, and the pages are generated from those files. One
 //! part can therefore be measured again while the others keep their results.
 //!
-//! `text` writes the detail page, with sections from `costs`, `floor`, `kafka_raft` and `loops`.
-//! `front`, `rivals`, `pipeline`, `soak` and `volumes` each write one page.
+//! `text` writes the detail page, with sections from `kafka_raft` and `loops`. `front`, `rivals`
+//! and `pipeline` each write one page.
 
-mod costs;
-mod floor;
 mod front;
 mod kafka_raft;
 mod loops;
 mod losses;
 mod pipeline;
 mod rivals;
-mod soak;
 mod text;
-mod volumes;
 
 use super::Report;
 use super::origin::Provenance;
 use crate::clients::load;
 use crate::commands::commit_cost::loops::Row as LoopRow;
-use crate::commands::commit_cost::stages;
 use crate::commands::comparisons::compare;
-use crate::commands::local_quorum::{scale, settings};
 use crate::commands::own_hosts::flame;
-use crate::commands::own_hosts::soak::IntervalStats;
 use crate::measure::names::cli_name;
-use crate::measure::table::{self, decimal};
+use crate::measure::table;
 use crate::measure::tasks::{concurrently, in_parallel};
 use crate::measure::{Outcome, Plan};
 use crate::systems::quorate::{Quorum, Setup, flush_method};
@@ -43,24 +35,6 @@ use std::time::Duration;
 /// The number of clients while flamegraphs are recorded.
 const PROFILE_CLIENTS: usize = 16;
 const PROFILE_SECONDS: u64 = 4;
-
-/// The node settings that are compared with the defaults. `control` repeats the defaults to show
-/// the noise.
-const COMPARED_SETTINGS: &[&str] = &[
-    "control",
-    "io.engine=threads",
-    "io.engine=threads,log.flush.method=thread",
-    "io.uring.without=defer-taskrun",
-    "io.uring.without=registered-buffers",
-    "log.flush.method=parallel",
-    "log.flush.method=dsync",
-    "log.flush.method=thread",
-    "quorate.cores=split",
-    "quorate.wait=adaptive",
-    "quorate.client.loops=1",
-    "quorate.pin.cpus=0",
-    "fetch.hw.linger.ms=0",
-];
 
 /// A part of the performance report that can be measured independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -77,38 +51,18 @@ pub(crate) enum Part {
     Stores,
     /// The latency from producer to consumer
     Delivery,
-    /// Kafka's own performance tools
-    Tools,
     /// The check that each system waits for an fsync. It needs root
     Fsync,
     /// The CPU time of each loop
     Loops,
-    /// A run of 30 minutes with the defaults
-    Soak,
-    /// The floor and commits in turn
-    Floor,
-    /// Calls, switches, allocations and instructions of a commit
-    Costs,
-    /// The cost of a commit as the work grows
-    Scale,
-    /// A consumer reads a cold log
-    Reading,
-    /// Where the time of a commit goes
-    Stages,
-    /// Other systems
+    /// Kafka's raft server
     Compare,
-    /// Rolls, a reader, a follower that catches up
-    Disturbed,
-    /// Baseline and pipelined Fetch by delay between the voters
+    /// Baseline and pipelined Fetch by round trip
     Pipeline,
-    /// Settings beside the defaults
-    Settings,
+    /// The same by the latency of modelled volumes. It needs root
+    PipelineDisks,
     /// Flamegraphs of leader and follower
     Flames,
-    /// All systems on modelled cloud volumes. It needs root
-    Volumes,
-    /// librdkafka with its default batching
-    Batches,
 }
 
 impl Part {
@@ -132,21 +86,6 @@ impl Part {
         table::write_rows(&self.path(report, "csv"), &rows)
     }
 
-    /// Works like [`Self::run_and_save`], but stores only the comma-separated `columns`, in that
-    /// order.
-    fn run_and_save_columns(self, report: &Report<'_>, line: &str, columns: &str) -> Outcome<()> {
-        table::write_columns(&self.path(report, "csv"), columns, &report.measure(line)?)
-    }
-
-    /// Works like [`Self::run_and_save`] for `settings`, whose rows have optional fields and a
-    /// range.
-    fn compare_settings(self, report: &Report<'_>, line: &str, settings: &[&str]) -> Outcome<()> {
-        let columns = "setting,delay_ms,clients,rate,p50_us,p99_us,commits_per_s,p50_ratio,\
-                       p50_ratio_range,p99_ratio,commits_ratio";
-        let line = format!("{line} --set {}", settings.join(" --set "));
-        self.run_and_save_columns(report, &line, columns)
-    }
-
     fn histograms_flag(self, report: &Report<'_>) -> String {
         format!("--histograms={}", self.path(report, "hlog").display())
     }
@@ -158,13 +97,6 @@ fn section(introduction: &str, table: &str) -> String {
         return String::new();
     }
     format!("{introduction}{table}")
-}
-
-/// Formats a row's p50 and p99 latencies relative to the default settings.
-fn latency_ratios(row: Option<&settings::Row>) -> String {
-    let p50 = decimal(row.map(|row| row.p50_ratio), 2);
-    let p99 = decimal(row.map(|row| row.p99_ratio), 2);
-    format!("{p50}, {p99}")
 }
 
 /// Measures the chosen parts, by default all of them, and returns the page.
@@ -192,12 +124,6 @@ pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<St
         report.out_dir().join("pipeline.md"),
         pipeline::write(report)?,
     )?;
-    fs::write(report.out_dir().join("volumes.md"), volumes::write(report)?)?;
-    let intervals = Part::Soak.read_rows(report)?;
-    if !intervals.is_empty() {
-        let page = soak::write(report, &intervals)?;
-        fs::write(report.out_dir().join("soak.md"), page)?;
-    }
     text::write(report)
 }
 
@@ -221,49 +147,18 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         | Part::SustainedShared
         | Part::Stores
         | Part::Delivery
-        | Part::Tools
         | Part::Fsync => rivals::measure(report, part),
         Part::Loops => {
             part.run_and_save::<LoopRow>(report, &line("loops --seconds", "3", "0.2"), &[])
         }
-        Part::Stages => {
-            part.run_and_save::<stages::Row>(report, &line("stages --seconds", "3", "0.5"), &[])
-        }
-        Part::Scale => part.run_and_save::<scale::Row>(
-            report,
-            &line("scale --seconds 1 --sizes", "5", "1"),
-            &[],
-        ),
-        Part::Soak => {
-            let line = line("soak --keep --seconds", "1800", "6");
-            part.run_and_save::<IntervalStats>(report, &line, &[part.histograms_flag(report)])
-        }
-        Part::Reading => {
-            let line = line("reading --megabytes", "2000 --rounds 3", "200 --rounds 1");
-            let columns = "round_trip_ms,mb_per_s,disk_mb_per_s,direct_mb_per_s,speed_ratio,\
-                           p50_ratio,p98_ratio,quiet_p99_us,p99_us,p99_ratio";
-            part.run_and_save_columns(report, &line, columns)
-        }
         Part::Compare => {
-            let start = "compare --unpinned --peers=echo,nats,kafka,kafka-raft --in-flight=1,256 \
+            let start = "compare --unpinned --peers=kafka-raft --in-flight=1 \
                          --record-size=256 --rate=1000 --seconds=0.4";
             let line = line(start, "--rounds 4 --sustain 10", "--rounds 1 --sustain 1");
             part.run_and_save::<compare::Row>(report, &line, &[report.peers_flag()])
         }
-        Part::Disturbed => {
-            let start = "disturbed --by nothing,roll,reader,catch-up --seconds 1.2 --rounds";
-            let columns = "by,times,quiet_p50_us,quiet_p99_us,p50_us,p99_us,max_us,p99_ratio";
-            part.run_and_save_columns(report, &line(start, "3", "2"), columns)
-        }
-        Part::Settings => {
-            let line = line("settings --clients 1,64 --seconds 0.2 --rounds", "15", "1");
-            part.compare_settings(report, &line, COMPARED_SETTINGS)
-        }
-        Part::Floor => floor::measure(report),
         Part::Flames => record_flamegraphs(report),
-        Part::Costs => costs::measure(report),
-        Part::Pipeline => pipeline::measure(report),
-        Part::Volumes | Part::Batches => volumes::measure(report, part),
+        Part::Pipeline | Part::PipelineDisks => pipeline::measure(report, part),
     }
 }
 

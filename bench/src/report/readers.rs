@@ -15,8 +15,7 @@ const QUICK_FLAGS: &str = "--rounds 1 --seconds 0.3 --many 50";
 /// Runs the benchmark, unless the report is only redrawn, and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     if !report.arguments.redraw {
-        let baseline = report.arguments.baseline.as_deref();
-        contenders::measure::<Block>(report, QUICK_FLAGS, baseline, "blocks")?;
+        contenders::measure::<Block>(report, QUICK_FLAGS, "blocks")?;
     }
     let blocks: Vec<Block> = table::read_rows(&report.file_path("blocks", "csv"))?;
     let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;
@@ -27,7 +26,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         cases = figures::case_table(&blocks),
         rounds = blocks.last().map_or(0, |block| block.round),
         origin = describe_all(&origins),
-        command = cargo_command("--features peers -- report readers --baseline PATH"),
+        command = cargo_command("--features peers -- report readers"),
     ))
 }
 

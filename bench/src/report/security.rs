@@ -16,6 +16,20 @@ const METHOD: &str = "\
 Both quorums get the same work in turns. A ratio is the median of the ratios of all rounds. The
 voters and the client share the CPUs, so the rates include the work of both ends.\n\n";
 
+/// Returns the main result, if it has been measured.
+pub(super) fn verdict(report: &Report<'_>) -> Outcome<Option<String>> {
+    let rows: Vec<Row> = report.with_topic("security").read_figures()?;
+    let [latency, rate, ..] = &rows[..] else {
+        return Ok(None);
+    };
+    Ok(Some(format!(
+        "**With TLS, logins and ACLs, a lone commit takes {} times as long**, and [the secured \
+         quorum](security.md) reaches {} of the open one's rate.",
+        decimal(latency.ratio, 2),
+        decimal(rate.ratio, 2)
+    )))
+}
+
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let rounds = report.full_or_quick("15", "1");

@@ -21,7 +21,7 @@ fn a_flat_directory_is_redrawn_into_subdirectories_with_working_links() {
                 .args(["report", "all", "--redraw", "--out"])
                 .arg(out.path()),
         );
-        let pages = "README comparison performance pipeline soak volumes kubernetes".split(' ');
+        let pages = "README comparison performance pipeline kubernetes".split(' ');
         let read = |page| fs::read_to_string(out.path().join(format!("{page}.md"))).unwrap();
         String::from_iter(pages.map(read))
     };

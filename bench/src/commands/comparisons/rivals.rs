@@ -130,6 +130,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     for rows in [
         summary.ratio_table(&[
             names::QUORATE,
+            names::QUORATE_POLLING,
             names::QUORATE_UNBATCHED,
             names::QUORATE_ETCD,
         ]),

@@ -13,12 +13,13 @@ use crate::measure::statistics::Spread;
 use crate::measure::sweep::{RunOrder, run_interleaved};
 use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
+use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::quorate::Quorum;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The limit on commits in flight when probing peak throughput or running an open loop.
+/// The limit on commits in flight in an open loop.
 const IN_FLIGHT_MAX: usize = 1024;
 
 const DEFAULTS_LABEL: &str = "defaults";
@@ -26,6 +27,7 @@ const OLD_BUILD_LABEL: &str = "before";
 const NO_RELAY_LABEL: &str = "defaults, no relay";
 
 #[derive(clap::Args)]
+#[command(mut_group("VolumeArguments", |group| group.requires("on_volumes")))]
 pub(crate) struct Arguments {
     /// Settings to compare with the defaults, joined by commas. Can be repeated. The word
     /// `control` adds a second quorum with the defaults
@@ -41,9 +43,9 @@ pub(crate) struct Arguments {
     #[arg(long, value_delimiter = ',', default_value = "1,64")]
     #[arg(value_parser = at_least_one)]
     clients: Vec<usize>,
-    /// Also measure at fixed rates (open loop): these shares of the highest rate that all reach
-    #[arg(long, value_delimiter = ',', value_name = "PART")]
-    load: Vec<f64>,
+    /// Also measure at these offered loads, in commits per second (open loop)
+    #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
+    rates: Vec<u32>,
     /// Size of a record's value, in bytes
     #[arg(long, default_value_t = 256, value_name = "BYTES")]
     record_size: usize,
@@ -53,6 +55,11 @@ pub(crate) struct Arguments {
     /// Number of blocks for each setting
     #[arg(long, default_value_t = 5, value_parser = at_least_one)]
     rounds: usize,
+    /// Give each voter a volume of its own
+    #[arg(long)]
+    on_volumes: bool,
+    #[command(flatten)]
+    volumes: VolumeArguments,
     #[command(flatten)]
     common: CommonArguments,
 }
@@ -61,6 +68,8 @@ pub(crate) struct Arguments {
 struct Trial {
     setting: String,
     quorum: Quorum,
+    /// The volumes, which are declared last so that they are unmounted after the voters have ended.
+    volumes: Option<Volumes>,
 }
 
 /// The results of one setting under one load. Ratios are relative to the defaults, as medians over
@@ -70,6 +79,9 @@ pub(crate) struct Row {
     pub(crate) setting: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) delay_ms: Option<f64>,
+    /// The time of a request to a modelled volume, which a report adds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) disk_ms: Option<f64>,
     /// The number of commits in flight. With a fixed `rate`, this is only an upper limit.
     pub(crate) clients: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -133,6 +145,12 @@ impl Trial {
         let mut setup = arguments.common.setup();
         setup.settings = settings.map(str::to_owned).collect();
         setup.is_relayed = is_relayed;
+        let parent = &arguments.common.dir;
+        let volumes = (arguments.on_volumes).then(|| Volumes::new(&arguments.volumes, parent));
+        let volumes = volumes.transpose()?;
+        if let Some(volumes) = &volumes {
+            setup.site = volumes.site(parent, 0);
+        }
         let before = arguments
             .before
             .clone()
@@ -147,10 +165,14 @@ impl Trial {
         Ok(Trial {
             setting: setting.to_owned(),
             quorum,
+            volumes,
         })
     }
 
     fn run(&self, plan: &Plan) -> Outcome<Latencies> {
+        if let Some(volumes) = &self.volumes {
+            volumes.touch_memory(plan.warm_up + plan.duration, 0);
+        }
         let run = load::run(&self.quorum.leader()?, plan);
         run.map_err(|error| format!("{}: {error}", self.setting).into())
     }
@@ -172,19 +194,7 @@ fn measure(
     let mut plans: Vec<Plan> = (arguments.clients.iter())
         .map(|&clients| plan(clients, None))
         .collect();
-    if !arguments.load.is_empty() {
-        let mut most = f64::INFINITY;
-        for trial in trials {
-            most =
-                most.min(trial.run(&plan(IN_FLIGHT_MAX, None))?.count() as f64 / arguments.seconds);
-        }
-        plans.extend(
-            arguments
-                .load
-                .iter()
-                .map(|part| plan(IN_FLIGHT_MAX, Some((most * part).round()))),
-        );
-    }
+    plans.extend((arguments.rates.iter()).map(|&rate| plan(IN_FLIGHT_MAX, Some(rate.into()))));
     for plan in &plans {
         // A quorum that runs twice in a row is still preallocating its next segment, which costs
         // about 10%.
@@ -213,6 +223,7 @@ fn build_row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencie
     Row {
         setting: setting.to_owned(),
         delay_ms: None,
+        disk_ms: None,
         clients: plan.clients,
         rate: plan.rate,
         p50_us: all.quantile_us(0.5),

@@ -73,20 +73,6 @@ fn find_only_node() -> Outcome<u32> {
     }
 }
 
-/// Profiles a run of this binary with `arguments`, and writes the flamegraph to `path`.
-pub(crate) fn profile_subcommand(
-    path: &Path,
-    title: &str,
-    arguments: &[&str],
-    dir: &Path,
-) -> Outcome<()> {
-    let own = std::env::current_exe()?;
-    let mut target = vec![OsStr::new("--"), own.as_os_str()];
-    target.extend(arguments.iter().map(OsStr::new));
-    target.extend([OsStr::new("--dir"), dir.as_os_str()]);
-    render(&folded_stacks(&target, dir)?, title, path)
-}
-
 /// Returns the folded stacks of a running process. The samples are kept in `dir` meanwhile.
 pub(crate) fn profile_process(process: u32, seconds: f64, dir: &Path) -> Outcome<String> {
     folded_stacks(

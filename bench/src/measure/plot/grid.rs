@@ -25,7 +25,7 @@ pub(crate) fn time_charts(
     let y = padded_range(all_series.flat_map(|(_, points)| points).map(|(_, y)| *y));
     let rows = panels.len().div_ceil(COLUMNS);
     let height = LEGEND_HEIGHT + ROW_HEIGHT * rows as u32;
-    let (root, pens) = canvas_with_legend(path, height, labels, &panels[0].1)?;
+    let (root, pens) = canvas_with_legend(path, height, labels.caption, &panels[0].1)?;
     for (area, (title, series)) in root.split_evenly((rows, COLUMNS)).iter().zip(panels) {
         let mut chart = chart_builder(area)
             .caption(title, FONT)

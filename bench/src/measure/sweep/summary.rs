@@ -3,7 +3,7 @@
 use super::{RunResult, SATURATION_RISE_US};
 use crate::measure::Outcome;
 use crate::measure::control::STALL_US;
-use crate::measure::plot::{self, Labels};
+use crate::measure::plot::{self, Panel};
 use crate::measure::statistics::{Spread, format_number, median};
 use crate::measure::table::{distinct, with_headings};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +55,8 @@ pub(crate) enum Metric {
     P50,
     P99,
     P999,
+    /// The number of CPUs that the nodes keep busy.
+    Cpus,
 }
 
 pub(crate) const PERCENTILES: [Metric; 3] = [Metric::P50, Metric::P99, Metric::P999];
@@ -63,6 +65,7 @@ impl Metric {
     fn value(self, run: &RunResult) -> Option<f64> {
         let micros = match self {
             Self::Rate => return run.commits_per_s,
+            Self::Cpus => return run.nodes_cpus,
             Self::P50 => run.p50_us,
             Self::P99 => run.p99_us,
             Self::P999 => run.p999_us,
@@ -76,6 +79,7 @@ impl Metric {
             Self::P50 => "p50 in ms",
             Self::P99 => "p99 in ms",
             Self::P999 => "p99.9 in ms",
+            Self::Cpus => "busy CPUs of the nodes",
         }
     }
 
@@ -115,32 +119,32 @@ impl Summary<'_> {
         self.best_values(system, cell).collect()
     }
 
-    /// Returns the round and the value of each run of the variant with the best median.
+    /// Returns the round and the value of each run of the variant with the best median. The CPU use
+    /// is that of the variant with the best p50.
     fn best_values(
         &self,
         system: &str,
         (load, figure): (Load, Metric),
     ) -> impl Iterator<Item = (usize, f64)> {
-        let mut variants = BTreeMap::<_, Vec<_>>::new();
+        let ranked = if figure == Metric::Cpus {
+            Metric::P50
+        } else {
+            figure
+        };
+        let mut variants = BTreeMap::<_, Vec<&RunResult>>::new();
         for run in self.0 {
-            if run.system == system
-                && Load::from_run(run) == load
-                && let Some(value) = figure.value(run)
-            {
-                variants
-                    .entry(&run.variant)
-                    .or_default()
-                    .push((run.round, value));
+            if run.system == system && Load::from_run(run) == load && ranked.value(run).is_some() {
+                variants.entry(&run.variant).or_default().push(run);
             }
         }
-        let rank = |runs: &[(usize, f64)]| {
-            let median = median(runs.iter().map(|(_, value)| *value).collect());
-            figure.sort_key(median.expect("each variant has a run"))
+        let rank = |runs: &[&RunResult]| {
+            let median = median(runs.iter().filter_map(|run| ranked.value(run)).collect());
+            ranked.sort_key(median.expect("each variant has a run"))
         };
         let best = variants
             .into_values()
             .min_by(|a, b| rank(a).total_cmp(&rank(b)));
-        best.into_iter().flatten()
+        (best.into_iter().flatten()).filter_map(move |run| Some((run.round, figure.value(run)?)))
     }
 
     /// Returns whether some rounds have no result, as when a system was saturated on one start.
@@ -256,25 +260,6 @@ impl Summary<'_> {
         table
     }
 
-    /// Returns a table of each cell in which one of `rivals` has a better median than `ours`.
-    pub(crate) fn loss_table(&self, ours: &str, rivals: &[&str]) -> Table {
-        let mut table = with_headings(&["load", "figure", "faster system", "its result", ours]);
-        for cell @ (load, figure) in self.cells() {
-            for rival in rivals {
-                if let Some((own, other)) = self.results_if_behind(ours, rival, cell) {
-                    table.push(vec![
-                        load.label(),
-                        figure.label().to_owned(),
-                        (*rival).to_owned(),
-                        self.cell_text(Some(other)),
-                        self.cell_text(own),
-                    ]);
-                }
-            }
-        }
-        table
-    }
-
     /// Returns the cells in which each run of `rival` is better than each run of `ours`.
     pub(crate) fn clear_losses(&self, ours: &str, rival: &str) -> Vec<(Load, Metric)> {
         let is_clear = |cell: &(Load, Metric)| {
@@ -317,21 +302,19 @@ impl Summary<'_> {
         (system.to_owned(), points)
     }
 
-    /// Draws latency by offered load, with a panel for each of `percentiles`.
-    pub(crate) fn draw(&self, path: &Path, caption: &str, percentiles: &[Metric]) -> Outcome<()> {
+    /// Draws a panel for each of `figures`, by offered load.
+    pub(crate) fn draw(&self, path: &Path, caption: &str, figures: &[Metric]) -> Outcome<()> {
         let systems = self.systems();
-        let panels = percentiles.iter().map(|&figure| {
-            let lines = systems
-                .iter()
-                .map(|system| self.plot_series(system, figure));
-            (figure.label(), lines.collect())
-        });
-        let labels = Labels {
-            caption,
+        let panels = figures.iter().map(|&figure| Panel {
             x: "offered commits per second",
-            y: "",
-        };
-        plot::line_charts(path, &labels, &Vec::from_iter(panels))
+            y: figure.label(),
+            series: Vec::from_iter(
+                systems
+                    .iter()
+                    .map(|system| self.plot_series(system, figure)),
+            ),
+        });
+        plot::line_charts(path, caption, &Vec::from_iter(panels))
     }
 }
 
@@ -376,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rival_is_shown_with_its_best_variant_and_its_wins_are_listed() {
+    fn a_rival_is_shown_with_its_best_variant() {
         let results = [
             ("ours", "", [5000.0, 9000.0, 4000.0]),
             ("rival", "slow", [1000.0, 99_000.0, 2000.0]),
@@ -393,14 +376,29 @@ mod tests {
                 ..RunResult::default()
             })
         }));
-        let losses = Summary(&runs).loss_table("ours", &["rival", "loser"]);
         let expected = [
             "1,024 in flight",
             "commits/s",
-            "rival",
-            "6,000 (3,000 to 7,000)",
             "5,000 (4,000 to 9,000)",
+            "6,000 (3,000 to 7,000)",
+            "2 (1 to 3)",
         ];
-        assert_eq!(losses[1..], [expected]);
+        assert_eq!(Summary(&runs).table()[1], expected);
+    }
+
+    #[test]
+    fn the_plotted_cpu_use_is_that_of_the_variant_with_the_lowest_latency() {
+        let variants = [("sleeping", 900.0, 0.2), ("polling", 300.0, 1.9)];
+        let runs = variants.map(|(variant, p50_us, cpus)| RunResult {
+            variant: variant.to_owned(),
+            rate: Some(500),
+            p50_us: Some(p50_us),
+            nodes_cpus: Some(cpus),
+            ..RunResult::default()
+        });
+        assert_eq!(
+            Summary(&runs).plot_series("", Metric::Cpus).1,
+            [(500.0, 1.9)]
+        );
     }
 }

@@ -3,26 +3,20 @@
 
 use super::{Part, losses, pipeline};
 use crate::measure::Outcome;
-use crate::measure::names::{AERON, AERON_PACKED, ETCD, FLOOR, KAFKA, NATS, QUORATE, QUORATE_ETCD};
+use crate::measure::names::{AERON_PACKED, ETCD, FLOOR, KAFKA, QUORATE, QUORATE_ETCD};
 use crate::measure::statistics::{Spread, format_number};
 use crate::measure::sweep::RunResult;
 use crate::measure::sweep::summary::{Load, Metric, Summary};
 use crate::measure::table::{self, markdown};
 use crate::report::origin::Provenance;
-use crate::report::{Report, defects, failover, fleet, readers};
+use crate::report::{Report, defects, failover, fleet, readers, security};
 use std::fs;
-
-/// The entry for the long run in the list of pages.
-const SOAK_LINK_ROW: &str =
-    "| [soak.md](soak.md) | latency, memory and disk use during a long run with the defaults |\n";
 
 const LONE_COMMIT: (Load, Metric) = (Load::Closed(1, 1), Metric::P50);
 const LIGHT_LOAD: (Load, Metric) = (Load::Open(2000), Metric::P50);
 const LOG_RATE: (Load, Metric) = (Load::Closed(1024, 1), Metric::Rate);
 /// ZooKeeper is fastest with four sessions.
 const STORE_RATE: (Load, Metric) = (Load::Closed(1024, 4), Metric::Rate);
-
-pub(super) const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
 
 /// The systems whose rate is compared with ours, each with the words for that rate.
 const RATE_RIVALS: [(&str, &str); 2] = [
@@ -46,22 +40,22 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
         store_result(&stores),
         failover::verdict(report)?,
         defects::verdict(report)?,
-        pipeline::verdict(report)?,
+        security::verdict(report)?,
     ];
     let results = results.into_iter().flatten();
     let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;
     let origin = origins.iter().find(|origin| origin.part == "logs");
-    let has_soak = Part::Soak.path(report, "csv").exists();
     let page = format!(
         include_str!("front.txt"),
         quick = report.quick_notice(),
         results = String::from_iter(results.map(|result| format!("- {result}\n"))),
-        logs = markdown(&logs.headline_table("logs on one disk", &HEADLINE_COLUMNS)),
+        logs = markdown(&logs.headline_table("on one disk", &HEADLINE_COLUMNS)),
         origin = origin
             .map(Provenance::short_description)
             .unwrap_or_default(),
         losses = losses::summary(&losses::read(report)?),
-        soak = if has_soak { SOAK_LINK_ROW } else { "" },
+        modelled = markdown(&modelled.headline_table("on volumes", &HEADLINE_COLUMNS)),
+        pipeline = pipeline::verdict(report)?,
         readers = if readers::has_data(report) {
             readers::LINK_ROW
         } else {

@@ -11,7 +11,7 @@ Kafka's raft server generates its own load at a fixed rate, so it is not part of
 [the comparison](comparison.md), and it reports no median. Both systems have three nodes on this
 machine, and records of 256 bytes. Each of Kafka's rows follows the Quorate row that was measured
 just before it. [The CSV file](data/performance-compare.csv) also has the CPU time and the fsyncs
-for each commit, and those of Kafka's brokers and of NATS.\n\n";
+for each commit.\n\n";
 
 pub(super) fn write(mut rows: Vec<Row>) -> String {
     rows.retain(|row| row.kind == "open");

@@ -23,13 +23,14 @@ const SETUPS: [(Part, &str); 6] = [
 ];
 
 /// Each rival with our counterpart. Single requests are compared only with Aeron's single messages.
-const PAIRS: [(&str, &str); 8] = [
+const PAIRS: [(&str, &str); 9] = [
     (AERON, QUORATE),
     (AERON_PACKED, QUORATE),
     (AERON, QUORATE_UNBATCHED),
     (NATS, QUORATE),
     (KAFKA, QUORATE),
     (KAFKA_UNFLUSHED, QUORATE),
+    (ETCD, QUORATE),
     (ETCD, QUORATE_ETCD),
     (ZOOKEEPER, QUORATE_ETCD),
 ];
@@ -55,7 +56,8 @@ pub(super) fn read(report: &Report<'_>) -> Outcome<Vec<Loss>> {
 
 fn find(setup: &'static str, runs: &[RunResult]) -> Vec<Loss> {
     let mut losses = Vec::new();
-    for pair @ (rival, ours) in PAIRS {
+    let has_run = |system: &str| runs.iter().any(|run| run.system == system);
+    for pair @ (rival, ours) in PAIRS.into_iter().filter(|(_, ours)| has_run(ours)) {
         let cells = Summary(runs).clear_losses(ours, rival).into_iter();
         losses.extend(cells.map(|(load, metric)| Loss {
             setup,

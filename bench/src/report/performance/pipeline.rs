@@ -1,188 +1,166 @@
-//! The page that compares pipelined Fetch with one Fetch at a time, by load and round-trip time.
+//! The page that compares pipelined Fetch with one Fetch at a time, by round trip and by the
+//! latency of the disks.
 
-use super::{Part, latency_ratios};
+use super::Part;
 use crate::commands::local_quorum::settings::Row;
 use crate::measure::Outcome;
-use crate::measure::plot::{self, Labels, Series};
-use crate::measure::statistics::Spread;
+use crate::measure::plot::{self, Panel};
+use crate::measure::statistics::{Spread, format_number};
 use crate::measure::table::{self, decimal, distinct};
 use crate::report::Report;
-use std::fmt::Write as _;
 
+const DEFAULTS: &str = "defaults";
 /// The setting that allows only one outstanding Fetch, as in Kafka.
-const SINGLE_FETCH_SETTING: &str = "fetch.pipeline.depth=1";
-const FIXED_DEPTH_SETTING: &str = "fetch.pipeline.depth=4";
+const BASELINE: &str = "fetch.pipeline.depth=1";
+const CONTROL: &str = "control";
 
-/// The settings compared with the defaults, each with its display name.
-const COMPARED_SETTINGS: [(&str, &str); 3] = [
-    (SINGLE_FETCH_SETTING, "baseline pull"),
-    (FIXED_DEPTH_SETTING, "depth 4"),
-    ("control", "control"),
-];
+const RATES: [u32; 2] = [2000, 10_000];
+/// The one-way delay between voters on modelled volumes.
+const VOLUMES_DELAY_MS: f64 = 0.25;
 
-pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
-    let delays = report.full_or_quick("0.1,0.5,2.5,10", "0.5");
-    let rounds = report.full_or_quick("5", "1");
-    let loads = "--clients 1 --load 0.02,0.1,0.3,0.6 --seconds 0.4";
-    let line = format!("settings {loads} --delay-ms {delays} --rounds {rounds}");
-    Part::Pipeline.compare_settings(
-        report,
-        &line,
-        &COMPARED_SETTINGS.map(|(setting, _)| setting),
-    )
-}
+/// The columns of the CSV files. A row leaves out the optional fields that it lacks.
+const COLUMNS: &str = "setting,delay_ms,disk_ms,clients,rate,p50_us,p99_us,commits_per_s,\
+                       p50_ratio,p50_ratio_range,p99_ratio,commits_ratio";
 
-/// The result rows for one network round-trip time.
-struct RoundTripRows<'a> {
-    round_trip_ms: f64,
-    rows: Vec<&'a Row>,
-}
-
-impl<'a> RoundTripRows<'a> {
-    fn split(rows: &'a [Row]) -> Vec<Self> {
-        let defaults = rows.iter().filter(|row| row.setting == "defaults");
-        let with_delay = |delay: Option<f64>| Self {
-            round_trip_ms: 2.0 * delay.unwrap_or_default(),
-            rows: rows.iter().filter(|row| row.delay_ms == delay).collect(),
-        };
-        let delays = distinct(defaults.map(|row| row.delay_ms));
-        delays.into_iter().map(with_delay).collect()
-    }
-
-    fn setting_rows(&self, setting: &str) -> impl Iterator<Item = &Row> {
-        let rows = self.rows.iter().copied();
-        rows.filter(move |row| row.setting == setting)
-    }
-
-    /// Returns the p50 ratios for `setting`, over the fixed-rate rows if `has_rate` is set and the
-    /// single-client rows otherwise.
-    fn p50_ratios(&self, setting: &str, has_rate: bool) -> Option<Spread> {
-        let rows = (self.setting_rows(setting)).filter(|row| row.rate.is_some() == has_rate);
-        let ratios = rows.map(|row| row.p50_ratio);
-        Spread::new(ratios.filter(|ratio| ratio.is_finite()).collect())
-    }
-
-    fn p50_ratio_range(&self, setting: &str, has_rate: bool) -> String {
-        match self.p50_ratios(setting, has_rate) {
-            None => "-".to_owned(),
-            Some(ratios) if ratios.count == 1 => format!("{:.2}", ratios.median),
-            Some(ratios) => format!("{:.2} to {:.2}", ratios.lowest, ratios.highest),
-        }
-    }
-
-    /// Returns whether the baseline's ratios under load overlap those of the control.
-    fn is_level(&self) -> bool {
-        let [baseline, control] =
-            [SINGLE_FETCH_SETTING, "control"].map(|setting| self.p50_ratios(setting, true));
-        baseline
-            .zip(control)
-            .is_none_or(|(one, other)| one.overlaps(other))
-    }
-
-    fn plot_series(&self) -> Vec<Series> {
-        let mut lines = Vec::new();
-        for (index, percentile) in ["p50", "p99"].into_iter().enumerate() {
-            for (setting, name) in [("defaults", "defaults"), COMPARED_SETTINGS[0]] {
-                let point = |row: &Row| Some((row.rate?, [row.p50_us, row.p99_us][index]));
-                let points = self.setting_rows(setting).filter_map(point).collect();
-                lines.push((format!("{name}, {percentile}"), points));
+pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
+    let line = format!(
+        "settings --set {BASELINE} --set {CONTROL} --clients 1 --seconds 0.4 --rates {} --rounds {}",
+        RATES.map(|rate| rate.to_string()).join(","),
+        report.full_or_quick("5", "1"),
+    );
+    let mut rows: Vec<Row> = Vec::new();
+    if part == Part::Pipeline {
+        let delays = report.full_or_quick("0.1,0.5,2.5,10", "0.5");
+        rows = report.measure(&format!("{line} --delay-ms {delays}"))?;
+    } else {
+        for micros in report.full_or_quick("200 700 2000", "700").split(' ') {
+            let disk_ms = Some(micros.parse::<f64>()? / 1e3);
+            let volumes =
+                format!("--on-volumes --xfs --request-us {micros} --requests-per-s 16000");
+            let line = format!("{line} --delay-ms {VOLUMES_DELAY_MS} {volumes}");
+            for mut row in report.measure::<Row>(&line)? {
+                row.disk_ms = disk_ms;
+                rows.push(row);
             }
         }
-        lines
+    }
+    let rows = rows.iter().map(serde_json::to_value);
+    let rows = rows.collect::<Result<Vec<_>, _>>()?;
+    table::write_columns(&part.path(report, "csv"), COLUMNS, &rows)
+}
+
+/// The results of one part, in which one time varies.
+struct Experiment {
+    varied: &'static str,
+    rows: Vec<Row>,
+}
+
+/// Returns the value of the time that varies, in ms.
+fn varied_ms(row: &Row) -> f64 {
+    row.disk_ms
+        .unwrap_or(2.0 * row.delay_ms.unwrap_or_default())
+}
+
+fn load_label(rate: Option<f64>) -> String {
+    rate.map_or("one client".to_owned(), |rate| {
+        format!("{}/s", format_number(rate, 9))
+    })
+}
+
+impl Experiment {
+    fn read_both(report: &Report<'_>) -> Outcome<[Self; 2]> {
+        let read = |part: Part, varied| part.read_rows(report).map(|rows| Self { varied, rows });
+        Ok([
+            read(Part::Pipeline, "round trip in ms")?,
+            read(Part::PipelineDisks, "disk request in ms")?,
+        ])
+    }
+
+    fn rows_of(&self, setting: &str) -> impl Iterator<Item = &Row> {
+        self.rows.iter().filter(move |row| row.setting == setting)
+    }
+
+    fn panel(&self) -> Panel<'static> {
+        let mut series = Vec::new();
+        for rate in RATES.map(|rate| Some(f64::from(rate))) {
+            for (setting, name) in [(DEFAULTS, "pipelined"), (BASELINE, "baseline pull")] {
+                let rows = self.rows_of(setting).filter(|row| row.rate == rate);
+                let points = rows.map(|row| (varied_ms(row), row.p50_us / 1e3));
+                series.push((format!("{name}, {}", load_label(rate)), points.collect()));
+            }
+        }
+        Panel {
+            x: self.varied,
+            y: "p50 in ms",
+            series,
+        }
     }
 
     fn table(&self) -> String {
-        let names = COMPARED_SETTINGS.map(|(_, name)| name);
-        let mut text = table::header(&[["load", "defaults: p50 us", "p99 us"], names].concat());
-        for defaults in self.setting_rows("defaults") {
-            let load = match defaults.rate {
-                Some(rate) => format!("{rate} commits/s"),
-                None => "one client".to_owned(),
+        table::from_rows(self.rows_of(DEFAULTS), |defaults| {
+            let ratios = |setting| {
+                let is_same_case =
+                    |row: &&Row| (varied_ms(row), row.rate) == (varied_ms(defaults), defaults.rate);
+                let row = self.rows_of(setting).find(is_same_case);
+                let p50 = decimal(row.map(|row| row.p50_ratio), 2);
+                format!("{p50}, {}", decimal(row.map(|row| row.p99_ratio), 2))
             };
-            let ratios = COMPARED_SETTINGS.map(|(setting, _)| {
-                latency_ratios(
-                    self.setting_rows(setting)
-                        .find(|row| row.rate == defaults.rate),
-                )
-            });
-            let [p50, p99] = [defaults.p50_us, defaults.p99_us].map(|micros| decimal(micros, 0));
-            text += &table::format_row(&[[load, p50, p99], ratios].concat());
-        }
-        text
+            [
+                (self.varied, varied_ms(defaults).to_string()),
+                ("load", load_label(defaults.rate)),
+                ("defaults: p50 us", decimal(defaults.p50_us, 0)),
+                ("p99 us", decimal(defaults.p99_us, 0)),
+                ("baseline pull", ratios(BASELINE)),
+                ("control", ratios(CONTROL)),
+            ]
+        })
+    }
+
+    /// Describes the baseline's p50 under load, relative to the defaults, for each varied time.
+    fn ratios_under_load(&self) -> Option<String> {
+        let describe = |ms: f64| {
+            let rows = self.rows_of(BASELINE);
+            let rows = rows.filter(|row| varied_ms(row) == ms && row.rate.is_some());
+            let ratios = Spread::new(rows.map(|row| row.p50_ratio).collect())?;
+            Some(format!(
+                "{:.2} to {:.2} at {ms} ms",
+                ratios.lowest, ratios.highest
+            ))
+        };
+        let times = distinct(self.rows_of(BASELINE).map(varied_ms));
+        let texts = Vec::from_iter(times.into_iter().filter_map(describe));
+        (!texts.is_empty()).then(|| texts.join(", "))
     }
 }
 
 /// Returns the main result, if it has been measured.
-pub(super) fn verdict(report: &Report<'_>) -> Outcome<Option<String>> {
-    let rows: Vec<Row> = Part::Pipeline.read_rows(report)?;
-    let distances = RoundTripRows::split(&rows);
-    let (level, different): (Vec<_>, Vec<_>) = distances.iter().partition(|one| one.is_level());
-    let mut sentences = Vec::new();
-    if !different.is_empty() {
-        let ratios = different.iter().map(|one| {
-            let range = one.p50_ratio_range(SINGLE_FETCH_SETTING, true);
-            format!(
-                "{range} times as long at a round trip of {} ms",
-                one.round_trip_ms
-            )
-        });
-        sentences.push(format!(
-            "**Without the pipelined Fetch, the median commit under load takes {}.**",
-            Vec::from_iter(ratios).join(", and ")
-        ));
+pub(super) fn verdict(report: &Report<'_>) -> Outcome<String> {
+    let [round_trips, disks] = Experiment::read_both(report)?.map(|one| one.ratios_under_load());
+    let Some(round_trips) = round_trips else {
+        return Ok(String::new());
+    };
+    let mut text = format!(
+        "Under load, the median of the baseline pull is this multiple of the pipelined one:\n\n\
+         - By round trip: {round_trips}.\n"
+    );
+    if let Some(disks) = disks {
+        text += &format!("- By the time of a disk request: {disks}.\n");
     }
-    if !level.is_empty() {
-        let round_trips = Vec::from_iter(level.iter().map(|one| one.round_trip_ms.to_string()));
-        sentences.push(format!(
-            "At {} ms, it is level, because its ratios overlap those of two equal quorums.",
-            round_trips.join(" and ")
-        ));
-    }
-    Ok((!sentences.is_empty()).then(|| sentences.join(" ")))
+    Ok(text)
 }
 
-/// Draws the plots and returns the page.
+/// Draws the plot and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let rows: Vec<Row> = Part::Pipeline.read_rows(report)?;
-    let mut summary = table::header(&["round trip", "one client", "under load", "control"]);
-    let mut sections = String::new();
-    for distance in RoundTripRows::split(&rows) {
-        let ms = distance.round_trip_ms;
-        summary += &table::format_row(&[
-            format!("{ms} ms"),
-            distance.p50_ratio_range(SINGLE_FETCH_SETTING, false),
-            distance.p50_ratio_range(SINGLE_FETCH_SETTING, true),
-            distance.p50_ratio_range("control", true),
-        ]);
-        let picture = format!("pipeline-{ms}ms");
-        let labels = Labels {
-            caption: &format!("Commit latency by offered load, with a round trip of {ms} ms"),
-            x: "commits per second",
-            y: "microseconds",
-        };
-        plot::line_chart(
-            &report.file_path(&picture, "svg"),
-            &labels,
-            &distance.plot_series(),
-        )?;
-        writeln!(
-            sections,
-            "## Round trip of {ms} ms\n\n![{}]({})\n\n{}",
-            labels.caption,
-            report.file_link(&picture, "svg"),
-            distance.table()
-        )?;
-    }
-    let baseline = || {
-        rows.iter()
-            .filter(|row| row.setting == SINGLE_FETCH_SETTING)
-    };
+    let [round_trips, disks] = Experiment::read_both(report)?;
+    plot::line_charts(
+        &Part::Pipeline.path(report, "svg"),
+        "Commit latency with the pipelined Fetch and with the baseline pull",
+        &[round_trips.panel(), disks.panel()],
+    )?;
     Ok(format!(
         include_str!("pipeline.txt"),
-        verdict = verdict(report)?.unwrap_or_default(),
-        lower_p99_count = baseline().filter(|row| row.p99_ratio < 1.0).count(),
-        load_count = baseline().count(),
-        summary = summary,
-        sections = sections
+        round_trips = round_trips.table(),
+        disks = disks.table(),
+        volumes_round_trip_ms = 2.0 * VOLUMES_DELAY_MS,
     ))
 }

@@ -1,48 +1,53 @@
 //! The comparison with other systems, from `quorate-bench rivals`.
 
-use super::front::{HEADLINE_COLUMNS, LOG_RIVALS};
+use super::front::HEADLINE_COLUMNS;
 use super::{Part, losses};
-use crate::commands::comparisons::rivals::{fsync, tools};
+use crate::commands::comparisons::rivals::fsync;
 use crate::measure::Outcome;
-use crate::measure::names::{
-    AERON, ETCD, KAFKA_UNFLUSHED, QUORATE, QUORATE_ETCD, QUORATE_UNBATCHED, ZOOKEEPER,
-};
-use crate::measure::statistics::{Spread, format_number, median};
+use crate::measure::names::{KAFKA_UNFLUSHED, NATS, QUORATE_UNBATCHED};
+use crate::measure::statistics::{format_number, median};
 use crate::measure::sweep::RunResult;
-use crate::measure::sweep::summary::{Load, Metric, Summary, Table};
+use crate::measure::sweep::summary::{Load, Metric, Summary};
 use crate::measure::table::{self, decimal, distinct, markdown};
 use crate::report::Report;
 use crate::report::origin::{self, Provenance};
 use std::fs;
 
+/// The systems that the tables have, but that would crowd the plots of the logs.
+const UNPLOTTED_SYSTEMS: [&str; 3] = [QUORATE_UNBATCHED, NATS, KAFKA_UNFLUSHED];
+
 /// Returns the arguments of `quorate-bench` that measure `part`.
 fn arguments(part: Part) -> &'static str {
     match part {
         Part::Logs => {
-            "rivals --systems floor,quorate,aeron,nats,kafka --starts 3 --rounds 2 --seconds 1 \
-             --aeron-packed --kafka-producers one-batch,short-linger,defaults \
-             --loads 1024,64,1,500/s,2000/s,20000/s,100000/s,200000/s,400000/s,1024x16"
+            "rivals --systems floor,quorate,quorate-polling,aeron,nats,kafka,etcd --starts 2 \
+             --rounds 2 --seconds 1 --warmup-seconds 40 --aeron-packed \
+             --kafka-producers one-batch,short-linger,defaults \
+             --loads 1024,1,500/s,2000/s,5000/s,20000/s,100000/s,400000/s"
         }
         Part::ModelledLogs => {
-            "rivals --systems floor,quorate,aeron,nats,kafka --starts 3 --rounds 2 --seconds 1 \
-             --aeron-packed --kafka-producers one-batch,short-linger,defaults \
-             --loads 1024,64,1,500/s,2000/s,20000/s,100000/s,200000/s,400000/s \
+            "rivals --systems floor,quorate,quorate-polling,aeron,nats,kafka,etcd --starts 2 \
+             --rounds 2 --seconds 1 --warmup-seconds 40 --aeron-packed \
+             --kafka-producers one-batch,short-linger,defaults \
+             --loads 1024,1,500/s,2000/s,5000/s,20000/s,100000/s,400000/s \
              --on-volumes --xfs --aeron-threads two"
         }
         Part::Sustained => {
-            "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 10 --aeron-packed \
-             --warmup-seconds 30 --loads 1024,20000/s --on-volumes --xfs --aeron-threads two"
+            "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 5 --aeron-packed \
+             --warmup-seconds 20 --loads 1024,20000/s --on-volumes --xfs --aeron-threads two"
         }
         Part::SustainedShared => {
-            "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 10 --aeron-packed \
-             --warmup-seconds 30 --loads 1024,4096"
+            "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 5 --aeron-packed \
+             --warmup-seconds 20 --loads 1024,4096"
         }
-        Part::Stores => "rivals --systems quorate-etcd,etcd,zookeeper --connections 4",
+        Part::Stores => {
+            "rivals --systems quorate-etcd,etcd,zookeeper --connections 4 --rounds 4 --seconds 1 \
+             --warmup-seconds 40 --loads 1024x4,1,500/s,2000/s,5000/s,10000/s,25000/s,50000/s"
+        }
         Part::Delivery => {
-            "rivals --measure delivery --systems quorate,kafka --rates 100,500,2000 \
-             --connections 16"
+            "rivals --measure delivery --systems quorate,kafka --rates 200,500,2000 \
+             --connections 16 --rounds 4 --seconds 1 --warmup-seconds 40"
         }
-        Part::Tools => "rivals --measure tools --systems quorate,kafka --rounds 3",
         Part::Fsync => {
             "rivals --measure fsync --systems quorate,aeron,nats,kafka,quorate-etcd,etcd,zookeeper"
         }
@@ -51,14 +56,10 @@ fn arguments(part: Part) -> &'static str {
 }
 
 pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
-    let quick = report.full_or_quick(
-        "",
-        "--starts=1 --rounds=1 --seconds=0.3 --warmup-seconds=2 --records=3000",
-    );
+    let quick = report.full_or_quick("", "--starts=1 --rounds=1 --seconds=0.3 --warmup-seconds=2");
     let line = format!("{} {quick}", arguments(part));
     let peers = report.peers_flag();
     match part {
-        Part::Tools => part.run_and_save::<tools::Row>(report, &line, &[peers]),
         Part::Fsync => part.run_and_save::<fsync::Row>(report, &line, &[peers]),
         _ => part.run_and_save::<RunResult>(report, &line, &[peers, part.histograms_flag(report)]),
     }
@@ -66,21 +67,20 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
 
 pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> {
     let read = |part: Part, caption| -> Outcome<Vec<RunResult>> {
-        let runs = part.read_rows(report)?;
-        Summary(&runs).draw(
-            &part.path(report, "svg"),
-            caption,
-            &[Metric::P50, Metric::P99],
-        )?;
+        let runs: Vec<RunResult> = part.read_rows(report)?;
+        let mut plotted = runs.clone();
+        let mut figures = vec![Metric::P50, Metric::P99];
+        if matches!(part, Part::Logs | Part::ModelledLogs) {
+            plotted.retain(|run| !UNPLOTTED_SYSTEMS.contains(&&*run.system));
+            figures.push(Metric::Cpus);
+        }
+        Summary(&plotted).draw(&part.path(report, "svg"), caption, &figures)?;
         Ok(runs)
     };
-    let logs = read(
-        Part::Logs,
-        "Replicated logs on one shared disk: latency of an append",
-    )?;
+    let logs = read(Part::Logs, "Commit latency and CPU use on one shared disk")?;
     let modelled = read(
         Part::ModelledLogs,
-        "Replicated logs on modelled volumes: latency of an append",
+        "Commit latency and CPU use on modelled volumes",
     )?;
     let stores = read(
         Part::Stores,
@@ -93,8 +93,6 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
     let logs = Summary(&logs);
     let modelled = Summary(&modelled);
     let stores = Summary(&stores);
-    let log_losses = logs.loss_table(QUORATE, &LOG_RIVALS);
-    let store_losses = stores.loss_table(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
     let sustained = Part::Sustained.read_rows(report)?;
     let sustained_shared = Part::SustainedShared.read_rows(report)?;
     let commands = [
@@ -104,7 +102,6 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         Part::Sustained,
         Part::Stores,
         Part::Delivery,
-        Part::Tools,
         Part::Fsync,
     ];
     let comparison = format!(
@@ -117,17 +114,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         sustained = long_runs_table(&sustained),
         sustained_shared = long_runs_table(&sustained_shared),
         modelled_cpus = cpu_table(modelled.0),
-        modelled_losses = format_losses(&modelled.loss_table(QUORATE, &LOG_RIVALS)),
         clear_losses = losses::full_table(&losses::read(report)?),
-        log_losses = format_losses(&log_losses),
-        single_losses = format_losses(&logs.loss_table(QUORATE_UNBATCHED, &[AERON])),
-        modelled_single_losses = format_losses(&modelled.loss_table(QUORATE_UNBATCHED, &[AERON])),
-        store_losses = format_losses(&store_losses),
-        unflushed_losses = format_losses(&logs.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
-        modelled_unflushed_losses =
-            format_losses(&modelled.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
         delivery = markdown(&Summary(&delivery).table()),
-        tools = kafka_tools_table(&Part::Tools.read_rows(report)?),
         fsync = fsync_table(&Part::Fsync.read_rows(report)?),
         origin = origin::describe_all(origins),
         commands = commands
@@ -182,32 +170,6 @@ fn cpu_table(runs: &[RunResult]) -> String {
         table.push(row);
     }
     markdown(&table)
-}
-
-fn format_losses(table: &Table) -> String {
-    match table.len() {
-        1 => "There is no such cell.\n".to_owned(),
-        _ => markdown(table),
-    }
-}
-
-fn kafka_tools_table(rows: &[tools::Row]) -> String {
-    table::from_rows(distinct(rows.iter().map(|row| &row.system)), |system| {
-        let cell = |figure: fn(&tools::Row) -> f64| {
-            let own = rows.iter().filter(|row| row.system == *system);
-            Spread::table_cell(Spread::new(own.map(figure).collect()))
-        };
-        let produced = cell(|row| row.produced_per_s);
-        let consumed = cell(|row| row.consumed_per_s);
-        let mean = cell(|row| row.end_to_end_mean_ms);
-        [
-            ("system", system.clone()),
-            ("ProducerPerformance: records/s", produced),
-            ("ConsumerPerformance: records/s", consumed),
-            ("EndToEndLatency: mean in ms", mean),
-            ("p99 in ms", cell(|row| row.end_to_end_p99_ms)),
-        ]
-    })
 }
 
 fn fsync_table(rows: &[fsync::Row]) -> String {

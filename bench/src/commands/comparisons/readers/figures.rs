@@ -205,6 +205,9 @@ pub(crate) fn ratio_table(blocks: &[Block]) -> String {
         let Some(block) = blocks.iter().find(|block| block.case == ratio.case) else {
             continue;
         };
+        if ratio.reference.is_none() && !systems.contains(&System::Baseline) {
+            continue;
+        }
         let reference = (ratio.reference).map_or("the baseline's", |_| "that without readers");
         let mut row = vec![block.label(), ratio.name.to_owned(), reference.to_owned()];
         let cell = |system: &System| median_and_range(ratio.by_round(blocks, *system), 2);

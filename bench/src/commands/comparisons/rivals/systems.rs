@@ -20,6 +20,8 @@ pub(super) enum System {
     /// The disk and network work of a commit, without a protocol
     Floor,
     Quorate,
+    /// Quorate with quorate.wait=adaptive, and only the appender
+    QuoratePolling,
     /// The build of Quorate that --baseline names
     Baseline,
     Aeron,
@@ -180,15 +182,22 @@ impl RunningSystems {
                 (Rc::new(Processes::new(&site.base_dir)?), subjects)
             }
             System::Quorate => {
-                let names = [names::QUORATE, names::QUORATE_UNBATCHED];
+                let names = (names::QUORATE, Some(names::QUORATE_UNBATCHED));
                 self.start_quorate(names, sources.common.setup(), sources, site)?
+            }
+            System::QuoratePolling => {
+                let setup = sources
+                    .common
+                    .setup()
+                    .with_settings(&["quorate.wait=adaptive"]);
+                self.start_quorate((names::QUORATE_POLLING, None), setup, sources, site)?
             }
             System::Baseline => {
                 let program = sources
                     .baseline
                     .as_ref()
                     .ok_or("the baseline needs --baseline")?;
-                let names = [names::BASELINE, names::BASELINE_UNBATCHED];
+                let names = (names::BASELINE, Some(names::BASELINE_UNBATCHED));
                 self.start_quorate(
                     names,
                     Setup::new(Some(program), &site.base_dir),
@@ -218,7 +227,7 @@ impl RunningSystems {
             subject.disks = site.disks();
             if matches!(
                 system,
-                System::Quorate | System::Baseline | System::QuorateEtcd
+                System::Quorate | System::QuoratePolling | System::Baseline | System::QuorateEtcd
             ) {
                 subject.prepared_bytes = u64::from(sources.prepared_mib) << 20;
             }
@@ -230,7 +239,7 @@ impl RunningSystems {
     /// Starts a build of Quorate. Its two names are for the appender and for single requests.
     fn start_quorate(
         &mut self,
-        [system, with_requests]: [&'static str; 2],
+        (system, with_requests): (&'static str, Option<&'static str>),
         mut setup: Setup,
         sources: &LaunchArguments,
         site: &Site,
@@ -248,7 +257,9 @@ impl RunningSystems {
         if sources.quorate_clients.contains(&QuorateClient::Appender) {
             subjects.push(nodes.subject(system, appender::run));
         }
-        if sources.quorate_clients.contains(&QuorateClient::Requests) {
+        if let Some(with_requests) = with_requests
+            && sources.quorate_clients.contains(&QuorateClient::Requests)
+        {
             subjects.push(nodes.subject(with_requests, |servers, plan| {
                 load::run_on_servers(servers, TOPIC, plan)
             }));
