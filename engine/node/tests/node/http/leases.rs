@@ -173,7 +173,7 @@ fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestRes
 
 #[test]
 fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> TestResult {
-    let eager = "metadata.log.max.record.bytes.between.snapshots=1";
+    let eager = "metadata.log.max.record.bytes.between.snapshots=65536";
     let mut voter = voter().http().setting(eager).start()?;
     let curl = Curl::to_node(&voter, 1);
     curl.put("keys/door/lock", "closed").json();
@@ -182,6 +182,7 @@ fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> Tes
     let acquire = |name| curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "");
     let first = acquire("job").text("token");
     curl.delete("keys/job/heartbeat").json();
+    curl.put("keys/filler", "x".repeat(70_000)).json();
     curl.put("keys/last/lock", "closed").json();
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     wait_for("the compaction", || {
