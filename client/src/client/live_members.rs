@@ -273,7 +273,7 @@ impl MemberTracker {
             let lock = self.entry(name, LOCK_SUFFIX)?.clone();
             let heartbeat = self.entry(name, HEARTBEAT_SUFFIX)?;
             let ttl = self.client.locks.logged_heartbeat_ttl(&heartbeat.value)?;
-            Some((heartbeat.offset.max(lock.offset), name.clone(), lock, ttl))
+            (lock.offset < heartbeat.offset).then(|| (heartbeat.offset, name.clone(), lock, ttl))
         }));
         candidates.sort_unstable_by_key(|(offset, ..)| Reverse(*offset));
         while let [_, .., (oldest, _, lock, _)] = &candidates[..] {

@@ -16,7 +16,9 @@ use super::cleanup::{CleanupDuty, Phase};
 use super::foreign_keys::FOREIGN_KEYS_ERROR;
 use super::heartbeats::Claim;
 use super::held::Lock;
-use super::keys::{Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, renewed_key};
+use super::keys::{
+    Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, UNKNOWN_CLAIM_ID, renewed_key,
+};
 use super::vacancy::Vacancy;
 use super::wakeup::{KeyChangeWait, KeyChangeWatcher, POLL_INTERVAL};
 use crate::clock::BootInstant;
@@ -300,7 +302,7 @@ impl Contender {
         let ttl = ttl.max(*TTL_RANGE.start());
         let mut write = Heartbeat {
             ttl,
-            claim_id: "unknown",
+            claim_id: UNKNOWN_CLAIM_ID,
             is_expiring: false,
         }
         .to_write(&self.keys.heartbeat_key)

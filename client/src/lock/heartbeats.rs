@@ -7,6 +7,7 @@
 //! has deleted its heartbeat.
 
 use super::cleanup::{CleanupDuty, Phase};
+use super::foreign_keys::is_foreign_keys_error;
 use super::keys::{Heartbeat, LockKeys, LockRequest};
 use super::renewer::RENEWALS_PER_TTL;
 use crate::clock::BootInstant;
@@ -50,6 +51,8 @@ pub(super) struct HeartbeatSender {
     claim_id: String,
     /// The current claim. The channel closes when the lock is gone.
     claim: watch::Sender<Claim>,
+    /// The offset of the last heartbeat, unless a later one may have been stored.
+    heartbeat_offset: Option<Offset>,
     /// When the last heartbeat or renewal was sent, whether or not it has succeeded.
     attempted_at: BootInstant,
     /// Whether the next attempt is a renewal. It also is if the claim may have been written again,
@@ -73,6 +76,7 @@ impl HeartbeatSender {
             request: request.clone(),
             claim_id: claim_id.to_owned(),
             claim,
+            heartbeat_offset: Some(first.fencing_token + 1),
             attempted_at: first.sent_at,
             should_renew: first.is_expiring,
             expiry_check_at: first.sent_at + request.ttl * TTLS_PER_EXPIRY_CHECK,
@@ -162,8 +166,10 @@ impl HeartbeatSender {
                 }
             }
         }
+        let previous = self.heartbeat_offset.take();
         let heartbeat = self.heartbeat(false);
-        (self.keys.write_heartbeat(&heartbeat, claim.fencing_token)).await?;
+        let write = (self.keys).write_heartbeat(&heartbeat, claim.fencing_token, previous);
+        self.heartbeat_offset = Some(write.await?);
         Ok(Claim {
             sent_at: self.attempted_at,
             ttl: self.request.ttl,
@@ -205,8 +211,9 @@ impl HeartbeatSender {
         let heartbeat = self.heartbeat(is_expiring);
         let [lock, heartbeat] = self.keys.claim_writes(&self.request.owner, &heartbeat);
         let sent_at = BootInstant::now();
-        let writes = [lock.only_if(Condition::Offset(token)), heartbeat];
-        let result = self.keys.write(&writes).await;
+        let lock = lock.only_if(Condition::Offset(token));
+        let result = (self.keys.replace_heartbeat(None, Some(&lock), heartbeat)).await;
+        self.heartbeat_offset = None;
         self.should_renew |= matches!(result, Err(KeyError::Unknown(_)));
         Ok(Claim {
             fencing_token: result?,
@@ -228,6 +235,6 @@ impl HeartbeatSender {
 fn is_lock_lost_error(error: &KeyError) -> bool {
     match error {
         KeyError::Failed(cause) => cause.is_wrong_cluster() && !cause.is_retriable(),
-        other => matches!(other, KeyError::ConditionFailed(_)),
+        other => matches!(other, KeyError::ConditionFailed(_)) || is_foreign_keys_error(other),
     }
 }

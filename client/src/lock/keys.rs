@@ -14,6 +14,7 @@
 //! them. Such a heartbeat is `TTL ID expiring`, because reads by key do not return headers.
 
 use super::cleanup::CleanupDuty;
+use super::foreign_keys::is_foreign_keys_error;
 use super::registry::LockRegistry;
 use crate::entries::{Condition, Entry, Lookup, Write};
 use crate::key_error::KeyError;
@@ -32,6 +33,9 @@ pub(super) const TTL_RANGE: RangeInclusive<Duration> =
 pub(crate) const LOCK_SUFFIX: &[u8] = b"/lock";
 pub(crate) const HEARTBEAT_SUFFIX: &[u8] = b"/heartbeat";
 pub(crate) const QUEUE_SUFFIX: &[u8] = b"/.waiters";
+
+/// The id in a heartbeat that a contender writes for an owner whose own is gone.
+pub(super) const UNKNOWN_CLAIM_ID: &str = "unknown";
 
 const EXPIRING_SUFFIX: &str = " expiring";
 
@@ -58,9 +62,12 @@ impl<'a> Heartbeat<'a> {
         let (ttl_ms, rest) = str::from_utf8(value).ok()?.split_once(' ')?;
         let ttl = Duration::from_millis(ttl_ms.parse().ok()?);
         let expiring_id = rest.strip_suffix(EXPIRING_SUFFIX);
-        TTL_RANGE.contains(&ttl).then_some(Self {
+        let claim_id = expiring_id.unwrap_or(rest);
+        // An application's value such as `200 OK` is no heartbeat.
+        let has_id = is_claim_id(claim_id) || claim_id == UNKNOWN_CLAIM_ID;
+        (has_id && TTL_RANGE.contains(&ttl)).then_some(Self {
             ttl,
-            claim_id: expiring_id.unwrap_or(rest),
+            claim_id,
             is_expiring: expiring_id.is_some(),
         })
     }
@@ -101,12 +108,15 @@ pub(crate) fn heartbeat_ttl(value: &[u8]) -> Option<Duration> {
     Some(Heartbeat::parse(value)?.ttl)
 }
 
-/// Returns whether `text` is the id of a client's claim or of a lease.
+/// Returns whether `text` is the id of a client's claim or of a lease. A stored heartbeat from
+/// before locks had a queue has only the client's part.
 pub(crate) fn is_claim_id(text: &str) -> bool {
     let is_hex = |digits: &str| u64::from_str_radix(digits, 16).is_ok();
-    text.split_once('-').is_some_and(|(client, number)| {
-        (client == "lease" || client.len() == 16 && is_hex(client)) && is_hex(number)
-    })
+    let is_client = |digits: &str| digits.len() == 16 && is_hex(digits);
+    match text.split_once('-') {
+        Some((client, number)) => (client == "lease" || is_client(client)) && is_hex(number),
+        None => is_client(text),
+    }
 }
 
 /// Returns the ids of the waiters, or `None` if `value` is not a queue.
@@ -232,15 +242,17 @@ impl LockKeys {
         ]
     }
 
-    /// Writes `heartbeat` if the lock still has `token`.
+    /// Writes `heartbeat` if the lock still has `token`, and returns its offset. `previous` is the
+    /// offset of the owner's last heartbeat, if that is known.
     pub(super) async fn write_heartbeat(
         &self,
         heartbeat: &Heartbeat<'_>,
         token: Offset,
-    ) -> Result<(), KeyError> {
+        previous: Option<Offset>,
+    ) -> Result<Offset, KeyError> {
         let write = heartbeat.to_write(&self.heartbeat_key);
         let fenced = write.only_if(self.fencing_condition(token));
-        self.write(&[fenced]).await.map(drop)
+        self.replace_heartbeat(previous, None, fenced).await
     }
 
     /// Returns the two keys that a registration with `token` renews together.
@@ -302,11 +314,13 @@ impl LockKeys {
     }
 
     pub(super) async fn release(&self, token: Offset) -> Result<(), KeyError> {
-        let release = [
-            Write::delete(&self.lock_key).only_if(Condition::Offset(token)),
-            Write::delete(&self.heartbeat_key),
-        ];
-        match self.write(&release).await {
+        let lock = Write::delete(&self.lock_key).only_if(Condition::Offset(token));
+        let heartbeat = Write::delete(&self.heartbeat_key);
+        let result = match self.replace_heartbeat(None, Some(&lock), heartbeat).await {
+            Err(error) if is_foreign_keys_error(&error) => self.write(&[lock]).await,
+            result => result,
+        };
+        match result {
             Ok(_) | Err(KeyError::ConditionFailed(_)) => Ok(()),
             Err(error) => Err(error),
         }

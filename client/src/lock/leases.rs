@@ -5,6 +5,7 @@
 //! has acquired it, and ends when its owner stops asking.
 
 use super::contender::Contender;
+use super::foreign_keys::is_foreign_keys_error;
 use super::heartbeats::Claim;
 use super::keys::{Heartbeat, LOCK_SUFFIX, LockKeys, LockRequest, TTL_RANGE};
 use super::{INVALID_TTL_ERROR, Locks};
@@ -192,9 +193,10 @@ impl Locks {
                 claim_id: &claim_id(lease.claim_number),
                 is_expiring: false,
             };
-            match keys.write_heartbeat(&heartbeat, lease.token).await {
+            match keys.write_heartbeat(&heartbeat, lease.token, None).await {
                 Err(KeyError::ConditionFailed(_)) => false,
-                result => result.map(|()| true)?,
+                Err(error) if is_foreign_keys_error(&error) => false,
+                result => result.map(|_| true)?,
             }
         };
         // A restore may have lost the claim of a later owner.

@@ -27,14 +27,20 @@ fn is_misspelt_header(name: &str) -> bool {
         "if-none-match",
         "idempotency-key",
     ];
+    /// The preconditions that HTTP defines only for reads.
+    const OF_READS: [&str; 2] = ["if-range", "if-modified-since"];
+    const GUESSES: [&str; 4] = ["lease", "ttl", "quorate-ttl-ms", "content-range"];
     const TYPOS_MAX: usize = 2;
+    if GUARDS.contains(&name) || OF_READS.contains(&name) {
+        return false;
+    }
     let unprefixed = name.strip_prefix("x-").or(name.strip_prefix("x_"));
     let unprefixed = unprefixed.unwrap_or(name);
     // The distance is too costly for the headers that every request has.
     let is_near_guard = (unprefixed.starts_with(['i', 'q']) || name.ends_with("lease"))
-        && !GUARDS.contains(&name)
         && (GUARDS.iter()).any(|guard| strsim::osa_distance(guard, unprefixed) <= TYPOS_MAX);
-    is_near_guard || name == "lease" || name.starts_with("quorate") && !GUARDS.contains(&name)
+    let has_reserved_prefix = name.starts_with("quorate") || name.starts_with("if-");
+    is_near_guard || has_reserved_prefix || GUESSES.contains(&unprefixed)
 }
 
 impl<'a> WriteHeaders<'a> {
@@ -76,7 +82,6 @@ impl<'a> WriteHeaders<'a> {
         client: &Client,
         mut writes: Vec<Write>,
     ) -> Result<Offset, KeyError> {
-        client.refuse_puts_to_locks(&writes).await?;
         // The fence is checked first, so that an owner without the lock does not keep retrying
         // another condition.
         if let Some((fence, first)) = self.fence().zip(writes.first_mut()) {
@@ -105,6 +110,16 @@ impl<'a> WriteHeaders<'a> {
         }
         error.into()
     }
+}
+
+/// Refuses a put that would break a lock.
+pub(crate) async fn refuse_puts_to_locks(client: &Client, writes: &[Write]) -> Result<(), Problem> {
+    for key in writes.iter().map(Write::key_of_put) {
+        if let Some(conflict) = client.find_conflict_with_lock(key).await? {
+            return Err(Problem::invalid(conflict));
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn stored_response(offset: Offset) -> Response {
@@ -220,8 +235,9 @@ pub(crate) async fn write(mut request: Request) -> Result<Response, Problem> {
     request.query(&[])?;
     let body: WriteBody = request.json().await?;
     let writes = body.writes.into_iter().map(WriteItem::into_write);
-    let writes = writes.collect::<Result<_, _>>()?;
+    let writes = writes.collect::<Result<Vec<_>, _>>()?;
     let headers = WriteHeaders::parse_without_preconditions(&request)?;
+    refuse_puts_to_locks(request.client(), &writes).await?;
     let result = headers.store(request.client(), writes).await;
     result
         .map(stored_response)

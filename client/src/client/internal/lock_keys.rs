@@ -7,11 +7,6 @@ use crate::lock::{
 };
 use crate::{Client, Entry, ErrorCode, KeyError, Write};
 
-const KEY_OF_LOCK_ERROR: KeyError = KeyError::Invalid(
-    "nothing was stored, because the lock or registration NAME uses the keys NAME/lock, \
-     NAME/heartbeat and NAME/.waiters, and would overwrite the value. Choose another key",
-);
-
 /// Returns whether `key` is the queue of a lock, or the heartbeat of one of its waiters.
 fn belongs_to_queue(key: &[u8], value: Option<&[u8]>) -> bool {
     if key.ends_with(QUEUE_SUFFIX) {
@@ -43,6 +38,14 @@ pub fn belongs_to_lock<'a>(key: &[u8], value_of: impl Fn(&[u8]) -> Option<&'a [u
     value_of(&partner).is_some() && value_of(heartbeat).and_then(heartbeat_ttl).is_some()
 }
 
+impl Write {
+    /// Returns the key, unless this is a delete.
+    #[must_use]
+    pub fn key_of_put(&self) -> Option<&[u8]> {
+        self.value.is_some().then_some(&self.key)
+    }
+}
+
 impl Client {
     /// Works like [`belongs_to_lock`], for an entry of this quorum.
     ///
@@ -58,27 +61,33 @@ impl Client {
         Ok(belongs_to_lock(&entry.key, value_of))
     }
 
-    /// Checks that no put of `writes` names a key of an existing lock. It reads only for keys with
-    /// such a name, and a caller who may not read them passes.
+    /// Explains why the first of `keys` that belongs to an existing lock must not be written. It
+    /// reads only for keys with such a name, and a caller who may not read them passes.
     ///
     /// # Errors
-    /// Returns [`KeyError::Invalid`] for a key of a lock. Otherwise see [`Self::get`].
-    pub async fn refuse_puts_to_locks(&self, writes: &[Write]) -> Result<(), KeyError> {
-        let puts = writes.iter().filter(|write| write.value.is_some());
-        for put in puts {
+    /// See [`Self::get`].
+    pub async fn find_conflict_with_lock<'a>(
+        &self,
+        keys: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Result<Option<String>, KeyError> {
+        for key in keys {
             let suffixes = [LOCK_SUFFIX, HEARTBEAT_SUFFIX, QUEUE_SUFFIX];
-            let Some(name) = suffixes.iter().find_map(|it| put.key.strip_suffix(*it)) else {
+            let Some(name) = suffixes.iter().find_map(|it| key.strip_suffix(*it)) else {
                 continue;
             };
             match Box::pin(self.get([name, HEARTBEAT_SUFFIX].concat())).await {
                 Ok(found) if (found.entry.iter()).any(|it| is_heartbeat_of_claim(&it.value)) => {
-                    return Err(KEY_OF_LOCK_ERROR);
+                    let [key, name] = [key, name].map(String::from_utf8_lossy);
+                    return Ok(Some(format!(
+                        "nothing was stored, because {key:?} is a key of the lock or \
+                         registration {name:?}, which a put would break. Choose another key"
+                    )));
                 }
                 Err(KeyError::Failed(cause))
                     if cause.error_code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {}
                 result => drop(result?),
             }
         }
-        Ok(())
+        Ok(None)
     }
 }

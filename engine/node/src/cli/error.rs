@@ -343,8 +343,9 @@ impl Failure {
             Self::LockLost(name) => (
                 10,
                 format!(
-                    "the lock {name} may have been lost, because no heartbeat was committed in \
-                     time, so the command was ended. Check the quorum, or raise --ttl"
+                    "the lock {name} may have been lost, so the command was ended. Either somebody \
+                     has deleted or replaced its keys, or no heartbeat was committed in time. \
+                     Check `quorate history` of its keys and the quorum, or raise --ttl"
                 ),
             ),
             // These are the codes of a shell.

@@ -39,7 +39,8 @@ async fn print_history(client: &Client, args: &HistoryArgs) -> Result<(), Failur
     }
     if let Some(end) = history.incomplete_before() {
         logging::say(&format!(
-            "the log is compacted or trimmed before offset {end}, so earlier changes may be gone\n"
+            "the log is compacted, trimmed or restored before offset {end}, so earlier changes may \
+             be gone\n"
         ));
     }
     if is_empty {

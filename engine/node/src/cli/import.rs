@@ -154,6 +154,10 @@ pub(super) fn run(args: &ImportArgs) -> Result<(), Failure> {
 
 /// Stores `entries` in their order, which keeps the pages of a list cheap.
 async fn write_entries(client: &Client, entries: &[&Entry], progress: bool) -> Result<(), Failure> {
+    let keys = entries.iter().map(|entry| &*entry.key);
+    if let Some(conflict) = client.find_conflict_with_lock(keys).await? {
+        return Err(Failure::Refused(conflict));
+    }
     let mut meter = Meter::new("imported", progress);
     let bytes_total: usize = entries.iter().map(|entry| entry.record_bytes()).sum();
     let (mut rest, mut bytes_done) = (entries, 0);

@@ -78,9 +78,11 @@ async fn execute(
                 Write::put(key.as_bytes(), arg_bytes_or_default(value, input)),
                 Write::only_if,
             );
-            let writes = [ttl.iter().copied().fold(write, Write::with_ttl)];
-            client.refuse_puts_to_locks(&writes).await?;
-            printer.print_write_result(client.write(&writes).await)
+            let write = ttl.iter().copied().fold(write, Write::with_ttl);
+            if let Some(conflict) = client.find_conflict_with_lock([key.as_bytes()]).await? {
+                return Err(Failure::Refused(conflict));
+            }
+            printer.print_write_result(client.write(&[write]).await)
         }
         KeyCommand::Delete {
             key, prefix: true, ..

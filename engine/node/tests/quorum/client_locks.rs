@@ -100,7 +100,7 @@ pub async fn wait_for_waiters(client: &Client, count: usize) -> TestResult {
 async fn leave_dead_owner_and_waiters(client: &Client) -> TestResult {
     let keys = [
         Write::put("job/lock", "dead"),
-        Write::put("job/heartbeat", "1000 a"),
+        Write::put("job/heartbeat", "1000 0123456789abcdef"),
         Write::put("job/.waiters", "lease-b lease-c"),
         Write::put("job/.waiters/lease-b", "1000 lease-b"),
         Write::put("job/.waiters/lease-c", "1000 lease-c"),

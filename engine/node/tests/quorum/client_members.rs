@@ -290,7 +290,7 @@ async fn worker_from_before_the_switch_stops_its_heartbeats_without_disappearing
     // A restore of an older backup leaves such keys, whose TTL does not count.
     let lookalike = [
         Write::put("workers/b/lock", ""),
-        Write::put("workers/b/heartbeat", "100 id expiring"),
+        Write::put("workers/b/heartbeat", "100 lease-b expiring"),
     ];
     client.write(&lookalike).await?;
     switch_expiry_on(&voter);

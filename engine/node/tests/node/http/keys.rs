@@ -59,6 +59,10 @@ fn requests_with_an_uncertain_meaning_store_nothing() -> TestResult {
         curl.header("X-Quorate-Lease: x").put("keys/k", ""),
         curl.header("Qourate-Lease: x").put("keys/k", ""),
         curl.header("Quorat-Lease: x").put("keys/k", ""),
+        curl.header("If-Absent: true").put("keys/k", ""),
+        curl.header("X-Quorate-Ttl-Ms: 500").put("keys/k", ""),
+        curl.header("Content-Range: bytes 0-1/9")
+            .put("keys/k", "ab"),
         curl.header("Lease: x").put("keys/k", ""),
         curl.header("If-Macth: \"1\"").put("keys/k", ""),
         curl.header("Idempotence-Key: 1").put("keys/k", ""),

@@ -159,8 +159,14 @@ fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestRes
         let writes = json!({ "writes": [{ "key": key, "value": "mine" }] });
         curl.post("write", writes).expect_problem(400, "invalid");
         let refusal = run(voter.client(&["put", key, "mine"]), "", WAIT_TIMEOUT).stderr;
-        assert!(refusal.contains("would overwrite the value"), "{refusal}");
+        assert!(
+            refusal.contains(&format!("{key:?} is a key of the lock")),
+            "{refusal}"
+        );
     }
+    let export = r#"{"entries": [{"key": "job/lock", "value": "mine"}]}"#;
+    let refusal = run(voter.client(&["import"]), export, WAIT_TIMEOUT).stderr;
+    assert!(refusal.contains("is a key of the lock"), "{refusal}");
     assert_eq!(curl.get("locks/job").text("owner"), "a");
     curl.put("keys/job/state", "running").json();
     for key in ["heartbeat", "heartbeat", "lock"] {
@@ -196,5 +202,61 @@ fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> Tes
     acquire("door").expect_problem(400, "invalid");
     acquire("last").expect_problem(400, "invalid");
     assert_ne!(acquire("job").text("token"), first);
+    Ok(())
+}
+
+#[test]
+fn value_that_begins_with_a_number_is_no_heartbeat() -> TestResult {
+    let (_voter, curl) = one_node()?;
+    curl.put("keys/probes/a/lock", "mine").json();
+    curl.put("keys/probes/a/heartbeat", "100 Continue").json();
+    curl.post("locks/probes/a?ttl_ms=100&wait_ms=60000", "")
+        .expect_problem(400, "invalid");
+    assert_eq!(
+        curl.get("members?prefix=probes/").json()["members"],
+        json!([])
+    );
+    let entries = &curl.get("keys?prefix=probes/").json()["entries"];
+    assert_eq!(entries.as_array().map(Vec::len), Some(2));
+    Ok(())
+}
+
+/// The Rust client stands for each writer that passes the check of a put.
+#[tokio::test(flavor = "multi_thread")]
+async fn value_that_replaces_a_key_of_a_held_lock_ends_the_lock_and_is_kept() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let client = client_of(&voter).await?;
+    for suffix in ["lock", "heartbeat"] {
+        let [by_http, by_rust, worker] =
+            ["http", "rust", "worker"].map(|it| format!("{suffix}/{it}"));
+        let lease = curl
+            .post(&format!("locks/{by_http}?ttl_ms=100"), "")
+            .text("lease");
+        let lock = client.lock(&by_rust, "", s(2)).await?;
+        let registration = client.register(&worker, "", "", s(2)).await?;
+        let names = [by_http, by_rust, worker];
+        for name in &names {
+            client.put(format!("{name}/{suffix}"), "mine").await?;
+        }
+
+        curl.put(&format!("leases/{lease}"), "")
+            .expect_problem(409, "lease_lost");
+        assert_eq!(curl.delete(&format!("leases/{lease}")).status, 204);
+        while lock.regained().await {
+            lock.lost().await;
+        }
+        lock.release().await?;
+        wait_for("the registration ends", || {
+            registration.fence().is_none().then_some(())
+        });
+        let members = &curl.get(&format!("members?prefix={suffix}/")).json()["members"];
+        assert_eq!(*members, json!([]));
+        for name in &names {
+            curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "")
+                .expect_problem(400, "invalid");
+            let entry = client.get(format!("{name}/{suffix}")).await?.entry;
+            assert_eq!(entry.expect("the value").value, "mine");
+        }
+    }
     Ok(())
 }
