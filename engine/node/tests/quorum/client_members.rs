@@ -142,7 +142,7 @@ async fn first_list_of_members_with_heartbeats_takes_a_few_requests() -> TestRes
     let voter = counts.start_voter()?;
     let client = client_of(&voter).await?;
     let claim = |id: &str, ttl_ms| {
-        let heartbeat = format!("{ttl_ms} claim");
+        let heartbeat = format!("{ttl_ms} lease-1");
         [("lock", ""), ("heartbeat", &heartbeat)]
             .map(|(key, value)| Write::put(format!("workers/{id}/{key}"), value))
     };
