@@ -74,7 +74,15 @@ impl ConfigTemplate {
     pub(super) fn render_properties(&self, id: NodeId) -> Result<String, DevError> {
         let http_port = self.client_port(id) + HTTP_PORT_OFFSET;
         let rest = self.render_without_http_listener(id)?;
-        Ok(format!("{rest}http.listener=127.0.0.1:{http_port}\n"))
+        let login = if self.is_secure {
+            secure::node_login_properties(&self.dir)
+        } else {
+            Some(String::new())
+        };
+        Ok(match login {
+            Some(login) => format!("{rest}http.listener=127.0.0.1:{http_port}\n{login}"),
+            None => rest,
+        })
     }
 
     /// Generates the configuration of release 0.8.0.

@@ -50,6 +50,19 @@ pub(super) fn security_properties(dir: &Path) -> String {
     )
 }
 
+/// Returns the settings with which a voter logs in on behalf of its HTTP callers, or `None` if the
+/// client settings no longer have a login.
+pub(super) fn node_login_properties(dir: &Path) -> Option<String> {
+    let text = fs::read_to_string(client_config_path(dir)).ok()?;
+    let login = text
+        .lines()
+        .find(|it| it.starts_with("sasl.jaas.config="))?;
+    Some(format!(
+        "sasl.mechanism.controller.protocol=SCRAM-SHA-256\n\
+         listener.name.client.scram-sha-256.{login}\n"
+    ))
+}
+
 /// Creates the certificates, the user and the client settings of a new quorum.
 pub(super) fn create_security_files(dir: &Path, now_s: u64) -> Result<(), DevError> {
     let certs = certs_dir(dir);

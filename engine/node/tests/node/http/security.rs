@@ -2,7 +2,8 @@
 
 use super::one_node;
 use crate::common::{
-    AuthMethod, Curl, Secured, Started, TestResult, WAIT_TIMEOUT, quorate, run, voters, wait_for,
+    AuthMethod, Curl, Dev, Secured, Started, TestResult, WAIT_TIMEOUT, quorate, run, scratch_dir,
+    voters, wait_for,
 };
 use quorate_net::blocking_client::BlockingClient;
 use quorate_raft::ErrorCode;
@@ -252,5 +253,33 @@ fn retry_of_a_user_who_may_not_read_is_refused_instead_of_unknown() -> TestResul
         .header("Idempotency-Key: 1");
     create.put("keys/in/k", "").json();
     create.put("keys/in/k", "").expect_problem(403, "forbidden");
+    Ok(())
+}
+
+#[test]
+fn secure_dev_quorum_serves_its_user_over_https() -> TestResult {
+    let dir = scratch_dir();
+    let _dev = Dev::start(dir.path(), 1, |command| {
+        command.arg("--secure");
+    })?;
+    let data = dir.path().join("data");
+    let text_after = |file: &str, start: &str| -> TestResult<String> {
+        let text = std::fs::read_to_string(data.join(file))?;
+        let (_, rest) = text.split_once(start).expect("the file has the setting");
+        Ok(rest
+            .chars()
+            .take_while(|it| !"\"\n".contains(*it))
+            .collect())
+    };
+    let address = text_after("voter-1/server.properties", "http.listener=")?;
+    let password = text_after("certs/client.properties", "password=\"")?;
+    let authority = data.join("certs/ca.pem");
+    let curl =
+        Curl::new(format!("https://{address}")).with(&["--cacert", &authority.to_string_lossy()]);
+    curl.put("keys/k", "")
+        .expect_problem(401, "unauthenticated");
+    curl.with(&["-u", &format!("dev:{password}")])
+        .put("keys/k", "")
+        .json();
     Ok(())
 }
