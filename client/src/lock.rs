@@ -27,6 +27,7 @@ mod keys;
 #[cfg(feature = "internal")]
 mod leases;
 mod owner;
+mod owner_writes;
 mod registration;
 mod registry;
 mod renewer;

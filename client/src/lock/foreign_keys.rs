@@ -5,15 +5,14 @@
 //! heartbeat was deleted later must still pass to the next owner. So only the log can tell it from
 //! a key that was never a lock. After a compaction, the heartbeat's tombstone is the evidence.
 
-use super::keys::{Heartbeat, LockKeys, LockState};
+use super::keys::{LockKeys, LockState};
 use crate::cursor::LogCursor;
-use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
 use quorate_types::Offset;
 use std::future::poll_fn;
 
-const FOREIGN_KEYS_MESSAGE: &str = "the lock's name followed by /lock, /heartbeat or /.waiters is a \
-    key with other data, which the lock would overwrite. Choose another name, or delete that key";
+const FOREIGN_KEYS_MESSAGE: &str = "the lock's name followed by /lock, /heartbeat or /.waiters is \
+    a key with other data, which the lock would overwrite. Choose another name, or delete that key";
 
 pub(super) const FOREIGN_KEYS_ERROR: KeyError = KeyError::Invalid(FOREIGN_KEYS_MESSAGE);
 
@@ -22,35 +21,6 @@ pub(super) fn is_foreign_keys_error(error: &KeyError) -> bool {
 }
 
 impl LockKeys {
-    /// Stores `lock_write` and `heartbeat_write` together, unless the heartbeat's key has other
-    /// data. `previous` saves a read if the key still has the heartbeat at that offset.
-    pub(super) async fn replace_heartbeat(
-        &self,
-        mut previous: Option<Offset>,
-        lock_write: Option<&Write>,
-        heartbeat_write: Write,
-    ) -> Result<Offset, KeyError> {
-        loop {
-            let unchanged = match previous.take() {
-                Some(offset) => Condition::Offset(offset),
-                None => {
-                    let (found, _) = self.get(&self.heartbeat_key).await?;
-                    if (found.entry.iter()).any(|it| Heartbeat::parse(&it.value).is_none()) {
-                        return Err(FOREIGN_KEYS_ERROR);
-                    }
-                    found.unchanged()
-                }
-            };
-            let mut writes = Vec::from_iter(lock_write.cloned());
-            writes.push(heartbeat_write.clone().only_if(unchanged));
-            match self.write(&writes).await {
-                Err(KeyError::ConditionFailed(failed))
-                    if failed.key.as_ref() == Some(&self.heartbeat_key) => {}
-                result => return result,
-            }
-        }
-    }
-
     /// Returns whether the owner or the heartbeat in `state` was not written by a contender.
     pub(super) async fn has_foreign_owner(&self, state: &LockState) -> Result<bool, KeyError> {
         if let Some(heartbeat) = &state.heartbeat_lookup.entry {

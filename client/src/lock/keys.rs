@@ -14,7 +14,6 @@
 //! them. Such a heartbeat is `TTL ID expiring`, because reads by key do not return headers.
 
 use super::cleanup::CleanupDuty;
-use super::foreign_keys::is_foreign_keys_error;
 use super::registry::LockRegistry;
 use crate::entries::{Condition, Entry, Lookup, Write};
 use crate::key_error::KeyError;
@@ -242,19 +241,6 @@ impl LockKeys {
         ]
     }
 
-    /// Writes `heartbeat` if the lock still has `token`, and returns its offset. `previous` is the
-    /// offset of the owner's last heartbeat, if that is known.
-    pub(super) async fn write_heartbeat(
-        &self,
-        heartbeat: &Heartbeat<'_>,
-        token: Offset,
-        previous: Option<Offset>,
-    ) -> Result<Offset, KeyError> {
-        let write = heartbeat.to_write(&self.heartbeat_key);
-        let fenced = write.only_if(self.fencing_condition(token));
-        self.replace_heartbeat(previous, None, fenced).await
-    }
-
     /// Returns the two keys that a registration with `token` renews together.
     pub(super) fn renewed_keys(&self, token: Offset) -> Vec<RenewedKey> {
         vec![
@@ -305,24 +291,5 @@ impl LockKeys {
             Write::put(&self.queue_key, ids.join(" "))
         };
         write.only_if(state.queue_lookup.unchanged())
-    }
-
-    /// Returns a future that releases the lock, and for which a shutdown waits.
-    pub(super) fn release_task(&self, token: Offset) -> impl Future<Output = ()> + use<> {
-        let (keys, duty) = (self.clone(), self.new_cleanup_duty());
-        async move { duty.finish(keys.release(token).await) }
-    }
-
-    pub(super) async fn release(&self, token: Offset) -> Result<(), KeyError> {
-        let lock = Write::delete(&self.lock_key).only_if(Condition::Offset(token));
-        let heartbeat = Write::delete(&self.heartbeat_key);
-        let result = match self.replace_heartbeat(None, Some(&lock), heartbeat).await {
-            Err(error) if is_foreign_keys_error(&error) => self.write(&[lock]).await,
-            result => result,
-        };
-        match result {
-            Ok(_) | Err(KeyError::ConditionFailed(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 }

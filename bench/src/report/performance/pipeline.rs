@@ -24,7 +24,8 @@ const COLUMNS: &str = "setting,delay_ms,disk_ms,clients,rate,p50_us,p99_us,commi
 
 pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     let line = format!(
-        "settings --set {BASELINE} --set {CONTROL} --clients 1 --seconds 0.4 --rates {} --rounds {}",
+        "settings --set {BASELINE} --set {CONTROL} --clients 1 --seconds 0.4 \
+         --rates {} --rounds {}",
         RATES.map(|rate| rate.to_string()).join(","),
         report.full_or_quick("5", "1"),
     );

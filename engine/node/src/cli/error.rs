@@ -343,7 +343,7 @@ impl Failure {
             Self::LockLost(name) => (
                 10,
                 format!(
-                    "the lock {name} may have been lost, so the command was ended. Either somebody \
+                    "the lock {name} may have been lost, so the command was ended. Either a client \
                      has deleted or replaced its keys, or no heartbeat was committed in time. \
                      Check `quorate history` of its keys and the quorum, or raise --ttl"
                 ),
