@@ -15,7 +15,7 @@ use futures_util::{SinkExt, Stream, StreamExt, TryStreamExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest,
     VoteResponse,
 };
 use openraft::type_config::alias::VoteOf;
@@ -154,6 +154,7 @@ async fn serve(socket: TcpStream, raft: Raft) -> Result<(), Error> {
         Purpose::Appends => {
             let appends = reader.scan((), |(), frame| ready(parse(Some(frame)).ok()));
             let answers = raft.stream_append(appends).map_err(io::Error::other);
+            let answers = answers.map_ok(|answer| -> Appended { answer.map_err(Into::into) });
             answers.boxed().forward(writer).await?;
         }
         Purpose::Vote(request) => writer.send(raft.vote(request).await?).await?,
@@ -193,11 +194,7 @@ impl Peer {
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = Totals;
 
-    async fn append_entries(
-        &mut self,
-        _: Append,
-        _: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
+    async fn append_entries(&mut self, _: Append, _: RPCOption) -> Rpc<AppendResult<Types>> {
         unreachable!("only the default stream_append calls this")
     }
 
@@ -205,7 +202,7 @@ impl RaftNetworkV2<Types> for Peer {
         &'s mut self,
         appends: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<Appended>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<AppendResult<Types>>>>>
     where
         S: Stream<Item = Append> + Send + Unpin + 'static,
     {
@@ -227,7 +224,9 @@ impl RaftNetworkV2<Types> for Peer {
                 if let Poll::Ready(Some(Err(_) | Ok(Err(_)))) = answer {
                     self.connection = None;
                 }
-                answer.map_err(|error| lost(error).into())
+                answer
+                    .map_ok(|appended| appended.map_err(Into::into))
+                    .map_err(|error| lost(error).into())
             });
             Ok(answers.boxed())
         })
