@@ -25,6 +25,7 @@ const METHOD: &str = "\
   LTO. It runs on one thread of tokio, which measured faster than a pool. Reads use `ReadIndex`.
 - dragonboat has its log store Tan and the no-op session. It takes two or more fsyncs for a lone
   proposal.
+- The embedded nodes run inside `quorate-bench`, which is not profile-guided.
 - Only Quorate recognises a retried proposal here, and runs the state on a thread of its own.
 
 [bench/libraries](../bench/libraries) has the programs of both libraries.\n";
