@@ -35,6 +35,9 @@ pub fn belongs_to_lock<'a>(key: &[u8], value_of: impl Fn(&[u8]) -> Option<&'a [u
     } else {
         key
     };
+    if value_of(heartbeat).is_some_and(is_heartbeat_of_claim) {
+        return true;
+    }
     value_of(&partner).is_some() && value_of(heartbeat).and_then(heartbeat_ttl).is_some()
 }
 
@@ -61,6 +64,40 @@ impl Client {
         Ok(belongs_to_lock(&entry.key, value_of))
     }
 
+    /// Returns the keys of locks among the sorted `entries` that [`belongs_to_lock`] cannot
+    /// recognize, because their heartbeats precede the first entry.
+    ///
+    /// # Errors
+    /// See [`Self::get`].
+    pub async fn find_locks_without_heartbeat<'a>(
+        &self,
+        entries: &'a [Entry],
+    ) -> Result<Vec<&'a [u8]>, KeyError> {
+        let mut keys = Vec::new();
+        for entry in entries {
+            if let Some(name) = entry.key.strip_suffix(LOCK_SUFFIX)
+                && *[name, HEARTBEAT_SUFFIX].concat() < *entries[0].key
+                && self.can_see_lock(name).await?
+            {
+                keys.push(&*entry.key);
+            }
+        }
+        Ok(keys)
+    }
+
+    /// Returns whether the lock `name` exists, and the caller may read its heartbeat.
+    async fn can_see_lock(&self, name: &[u8]) -> Result<bool, KeyError> {
+        match Box::pin(self.get([name, HEARTBEAT_SUFFIX].concat())).await {
+            Ok(found) => Ok((found.entry.iter()).any(|it| is_heartbeat_of_claim(&it.value))),
+            Err(KeyError::Failed(cause))
+                if cause.error_code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) =>
+            {
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Explains why the first of `keys` that belongs to an existing lock must not be written. It
     /// reads only for keys with such a name, and a caller who may not read them passes.
     ///
@@ -75,17 +112,12 @@ impl Client {
             let Some(name) = suffixes.iter().find_map(|it| key.strip_suffix(*it)) else {
                 continue;
             };
-            match Box::pin(self.get([name, HEARTBEAT_SUFFIX].concat())).await {
-                Ok(found) if (found.entry.iter()).any(|it| is_heartbeat_of_claim(&it.value)) => {
-                    let [key, name] = [key, name].map(String::from_utf8_lossy);
-                    return Ok(Some(format!(
-                        "nothing was stored, because {key:?} is a key of the lock or \
-                         registration {name:?}, which a put would break. Choose another key"
-                    )));
-                }
-                Err(KeyError::Failed(cause))
-                    if cause.error_code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {}
-                result => drop(result?),
+            if self.can_see_lock(name).await? {
+                let [key, name] = [key, name].map(String::from_utf8_lossy);
+                return Ok(Some(format!(
+                    "nothing was stored, because {key:?} is a key of the lock or registration \
+                     {name:?}, which a put would break. Choose another key"
+                )));
             }
         }
         Ok(None)

@@ -44,6 +44,8 @@ struct EntryFields {
     value: Option<String>,
     value_hex: Option<String>,
     ttl_ms: Option<u32>,
+    #[serde(default)]
+    lock: bool,
     #[serde(rename = "offset")]
     _offset: Option<IgnoredAny>,
 }
@@ -54,6 +56,7 @@ struct Entry {
     key: Vec<u8>,
     value: Vec<u8>,
     ttl_ms: Option<u32>,
+    is_lock: bool,
 }
 
 fn required_bytes(
@@ -76,6 +79,7 @@ impl TryFrom<EntryFields> for Entry {
             key: required_bytes("key", fields.key, fields.key_hex)?,
             value: required_bytes("value", fields.value, fields.value_hex)?,
             ttl_ms: fields.ttl_ms,
+            is_lock: fields.lock,
         })
     }
 }
@@ -133,7 +137,7 @@ pub(super) fn run(args: &ImportArgs) -> Result<(), Failure> {
     let all = read_input(args)?;
     let value_of = |key: &[u8]| all.get(key).map(|entry| &*entry.value);
     let (of_locks, entries): (Vec<_>, Vec<_>) =
-        (all.values()).partition(|entry| belongs_to_lock(&entry.key, value_of));
+        (all.values()).partition(|entry| entry.is_lock || belongs_to_lock(&entry.key, value_of));
     if let Some(first) = of_locks.first() {
         tracing::warn!(
             "leaving out {} keys of locks and registrations, such as {}, because only their \

@@ -143,7 +143,11 @@ async fn execute(
             }
             let prefix = arg_bytes_or_default(prefix, &[]);
             let listing = client.list_with(prefix, &options).await?;
-            Ok(printer.print_listing(&listing, limit.is_some(), *keys_only)?)
+            let locks = match printer.is_json_output && !keys_only {
+                true => (client.find_locks_without_heartbeat(&listing.entries)).await?,
+                false => Vec::new(),
+            };
+            Ok(printer.print_listing(&listing, &locks, limit.is_some(), *keys_only)?)
         }
         KeyCommand::Watch {
             prefix,
@@ -237,11 +241,13 @@ impl Printer {
     fn print_listing(
         &mut self,
         listing: &Listing,
+        locks: &[&[u8]],
         is_limited: bool,
         omits_value: bool,
     ) -> io::Result<()> {
         let mut entries = listing.entries.iter().map(|entry| EntryOutput {
             omits_value,
+            is_lock: locks.contains(&&*entry.key),
             ..EntryOutput::from_entry(entry)
         });
         if self.is_json_output {
@@ -284,6 +290,8 @@ struct EntryOutput<'a> {
     key: &'a [u8],
     value: Option<&'a [u8]>,
     omits_value: bool,
+    /// Marks a lock's key for `quorate import`, which could not recognize it otherwise.
+    is_lock: bool,
     offset: Option<Offset>,
     ttl: Option<Duration>,
     time_left: Option<Duration>,
@@ -314,6 +322,9 @@ impl Serialize for EntryOutput<'_> {
             if let Some(time) = time {
                 map.serialize_entry(name, &time.as_millis())?;
             }
+        }
+        if self.is_lock {
+            map.serialize_entry("lock", &true)?;
         }
         if let Some(end) = self.log_end_offset {
             map.serialize_entry("end", &end.0)?;

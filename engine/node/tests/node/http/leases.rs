@@ -178,6 +178,30 @@ fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestRes
 }
 
 #[test]
+fn import_leaves_out_half_of_a_lock_but_not_a_similar_key() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let lease = curl.post("locks/job?ttl_ms=600000", "a").text("lease");
+    curl.put("keys/door/lock", "closed").json();
+    let export = |arguments: &[&str]| {
+        let command = voter.client(&[&["list", "--json"], arguments].concat());
+        run(command, "", WAIT_TIMEOUT).stdout
+    };
+    let exports = [
+        (export(&["job/lock"]), "0"),
+        (export(&["job/heartbeat"]), "0"),
+        (export(&["--after", "job/heartbeat"]), "0"),
+        (export(&["door/lock"]), "1"),
+    ];
+    curl.delete(&format!("leases/{lease}"));
+    for (export, stored) in exports {
+        let imported = run(voter.client(&["import"]), &export, WAIT_TIMEOUT);
+        assert_eq!(imported.stdout.trim(), stored, "{export}");
+    }
+    curl.post("locks/job?ttl_ms=600000", "b").json();
+    Ok(())
+}
+
+#[test]
 fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> TestResult {
     let eager = "metadata.log.max.record.bytes.between.snapshots=65536";
     let mut voter = voter().http().setting(eager).start()?;
