@@ -31,7 +31,7 @@
 //! | find the live processes | [`Client::register`], [`Client::follow_members`] |
 //! | exit without holding up the others | [`Client::shutdown`] |
 //!
-//! Everything but the first row needs a quorum with the setting `conditions=on`, which is the
+//! Everything but the first two rows needs a quorum with the setting `conditions=on`, which is the
 //! default of `quorate start`.
 //!
 //! # Keys and offsets

@@ -204,10 +204,10 @@ keys! {
          certificates.";
     SSL_COMMON_NAMES = "quorate.ssl.allowed.common.names", Kind::Text("names, separated by commas"),
         Derived("all"),
-        "If set, a listener accepts only certificates that have one of these common names (CN).";
+        "If set, the node accepts only certificates that have one of these common names (CN).";
     SSL_HOST_NAMES = "quorate.ssl.allowed.host.names", Kind::Text("hosts, separated by commas"),
         Derived("all"),
-        "If set, a listener accepts only certificates that are valid for one of these hosts.";
+        "If set, the node accepts only certificates that are valid for one of these hosts.";
     SSL_CLIENT_KEYSTORE = "quorate.ssl.client.keystore.location",
         Kind::Text("the path of a PEM file"), Derived("the listener's key store"),
         "The certificate chain and private key that this node presents when it connects to another \

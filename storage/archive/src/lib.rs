@@ -1,5 +1,5 @@
 //! The archive of a continuous backup: immutable files in a directory or a bucket.
-//! `docs/archive-reference.md` describes the format.
+//! `docs/internals/archive-format.md` describes the format.
 //!
 //! This crate is internal to Quorate, and its API may change in any release.
 //!
