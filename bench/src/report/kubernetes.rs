@@ -39,11 +39,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         }
     }
     for part in due {
-        let searched = read_rows(&report.file_path(&Part::SearchDisk.name(), "csv"))?;
-        let rows = SYSTEMS.map(|system| match part {
-            Part::Hold => find_sustainable_size(report, system, &searched),
-            _ => measure(report, part, system, ""),
-        });
+        let rows = SYSTEMS.map(|system| measure(report, part, system));
         write_rows(&report.file_path(&part.name(), "csv"), &rows.concat())?;
         let mut origin = Provenance::now(report, &part.name())?;
         origin.others = etcd_version(&arguments.peers_dir).unwrap_or_default();
@@ -56,37 +52,13 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     }
     let rows = |part: &Part| Ok((*part, read_rows(&report.file_path(&part.name(), "csv"))?));
     let parts = Part::value_variants().iter().map(rows);
-    page::write(report, &parts.collect::<Outcome<Vec<_>>>()?, &origins)
-}
-
-/// Runs the sizes that passed the short search, from the largest down, until one holds.
-fn find_sustainable_size(
-    report: &Report<'_>,
-    system: System,
-    searched: &[RunResult],
-) -> Vec<RunResult> {
-    let mut rows = Vec::new();
-    for step in searched
-        .iter()
-        .rev()
-        .filter(|step| step.system == system.name() && step.meets_goal())
-    {
-        rows.extend(measure(
-            report,
-            Part::Hold,
-            system,
-            &format!(" --nodes {}", step.nodes),
-        ));
-        if rows.last().is_some_and(RunResult::meets_goal) {
-            break;
-        }
-    }
-    rows
+    let parts = parts.collect::<Outcome<Vec<_>>>()?;
+    Ok(page::write(report, &parts, &origins))
 }
 
 /// Runs one part on one system in a subprocess, so that its memory is released afterwards. A
 /// failure is returned as a row.
-fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) -> Vec<RunResult> {
+fn measure(report: &Report<'_>, part: Part, system: System) -> Vec<RunResult> {
     if !report.arguments.quick {
         std::thread::sleep(PAUSE_BEFORE_RUN);
     }
@@ -96,10 +68,7 @@ fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) ->
     let run = || -> Outcome<Vec<RunResult>> {
         let flags = part.flags(arguments.quick);
         let own = part.system_flags(system);
-        let words = format!(
-            "kubernetes --system {} {flags}{own}{more_flags}",
-            system.name()
-        );
+        let words = format!("kubernetes --system {} {flags}{own}", system.name());
         let out = report.out_dir().join(format!("kubernetes-{name}"));
         // A run that fails early must not show the plot of an earlier one.
         let _ = ["svg", "csv"].map(|extension| fs::remove_file(report.file_path(&name, extension)));
