@@ -13,7 +13,7 @@
 //! the dead waiters as fast as those expire.
 
 use super::cleanup::{CleanupDuty, Phase};
-use super::foreign_keys::FOREIGN_KEYS_ERROR;
+use super::foreign_keys::is_foreign_keys_error;
 use super::heartbeats::Claim;
 use super::held::Lock;
 use super::keys::{
@@ -143,6 +143,7 @@ impl Contender {
                 // The next read shows the result. The caller does not own the lock in either case.
                 Err(KeyError::Unknown(_)) if self.request.may_wait => {}
                 Err(KeyError::Unknown(cause)) => return Err(KeyError::Failed(cause)),
+                Err(error) if is_foreign_keys_error(&error) => return Err(error),
                 Err(_) if Some(Instant::now()) < tolerates_refusals_until => {
                     sleep(POLL_INTERVAL).await;
                 }
@@ -175,9 +176,7 @@ impl Contender {
                 is_expiring: heartbeat.is_expiring,
             }));
         }
-        if state.has_foreign_queue() || self.keys.has_foreign_owner(&state).await? {
-            return Err(FOREIGN_KEYS_ERROR);
-        }
+        self.keys.refuse_foreign_keys(&state).await?;
         if let Some(heartbeat) = state.owners_heartbeat() {
             let (_, ttl) = self
                 .owner_seen_at_and_ttl
@@ -420,6 +419,10 @@ async fn delete_contender_keys(keys: LockKeys, id: String) -> Result<(), KeyErro
         let state = keys.read_lock_state().await?;
         if let Some(token) = state.token_for_claim(&id) {
             return keys.release(token).await;
+        }
+        if state.has_foreign_queue() {
+            let heartbeat = Write::delete(keys.waiter_key(&id));
+            return keys.write(&[heartbeat]).await.map(drop);
         }
         if state.queue_position(&id).is_none() {
             return Ok(());

@@ -4,6 +4,10 @@
 //! A claim writes `NAME/lock` and a valid `NAME/heartbeat` at consecutive offsets. A lock whose
 //! heartbeat was deleted later must still pass to the next owner. So only the log can tell it from
 //! a key that was never a lock. After a compaction, the heartbeat's tombstone is the evidence.
+//!
+//! The key of a waiter has a random name that the lock has chosen, so it is never foreign. A claim
+//! deletes it without a condition, which would keep failing on a link whose commits take longer
+//! than the interval of the waiter's heartbeats.
 
 use super::keys::{LockKeys, LockState};
 use crate::cursor::LogCursor;
@@ -11,16 +15,48 @@ use crate::key_error::KeyError;
 use quorate_types::Offset;
 use std::future::poll_fn;
 
-const FOREIGN_KEYS_MESSAGE: &str = "the lock's name followed by /lock, /heartbeat or /.waiters is \
-    a key with other data, which the lock would overwrite. Choose another name, or delete that key";
+/// Returns the message for a lock whose key with the given suffix holds other data.
+macro_rules! foreign_key_message {
+    ($suffix:literal) => {
+        concat!(
+            "the lock's name followed by ",
+            $suffix,
+            " is a key with other data, which the lock would overwrite. Choose another name, or \
+             delete that key"
+        )
+    };
+}
 
-pub(super) const FOREIGN_KEYS_ERROR: KeyError = KeyError::Invalid(FOREIGN_KEYS_MESSAGE);
+const FOREIGN_OWNER_MESSAGE: &str = foreign_key_message!("/lock");
+const FOREIGN_HEARTBEAT_MESSAGE: &str = foreign_key_message!("/heartbeat");
+const FOREIGN_QUEUE_MESSAGE: &str = foreign_key_message!("/.waiters");
+
+pub(super) const FOREIGN_HEARTBEAT_ERROR: KeyError = KeyError::Invalid(FOREIGN_HEARTBEAT_MESSAGE);
 
 pub(super) fn is_foreign_keys_error(error: &KeyError) -> bool {
-    matches!(error, KeyError::Invalid(FOREIGN_KEYS_MESSAGE))
+    matches!(
+        error,
+        KeyError::Invalid(
+            FOREIGN_OWNER_MESSAGE | FOREIGN_HEARTBEAT_MESSAGE | FOREIGN_QUEUE_MESSAGE
+        )
+    )
 }
 
 impl LockKeys {
+    /// Fails with the name of the key if `state` has one that no contender has written.
+    pub(super) async fn refuse_foreign_keys(&self, state: &LockState) -> Result<(), KeyError> {
+        let message = if state.has_foreign_queue() {
+            FOREIGN_QUEUE_MESSAGE
+        } else if !self.has_foreign_owner(state).await? {
+            return Ok(());
+        } else if state.heartbeat_lookup.entry.is_some() && state.owners_heartbeat().is_none() {
+            FOREIGN_HEARTBEAT_MESSAGE
+        } else {
+            FOREIGN_OWNER_MESSAGE
+        };
+        Err(KeyError::Invalid(message))
+    }
+
     /// Returns whether the owner or the heartbeat in `state` was not written by a contender.
     pub(super) async fn has_foreign_owner(&self, state: &LockState) -> Result<bool, KeyError> {
         if let Some(heartbeat) = &state.heartbeat_lookup.entry {

@@ -111,10 +111,11 @@ pub(crate) fn heartbeat_ttl(value: &[u8]) -> Option<Duration> {
 /// before locks had a queue has only the client's part.
 pub(crate) fn is_claim_id(text: &str) -> bool {
     let is_hex = |digits: &str| u64::from_str_radix(digits, 16).is_ok();
-    let is_client = |digits: &str| digits.len() == 16 && is_hex(digits);
+    let is_random_number = |digits: &str| digits.len() == 16 && is_hex(digits);
     match text.split_once('-') {
-        Some((client, number)) => (client == "lease" || is_client(client)) && is_hex(number),
-        None => is_client(text),
+        Some(("lease", number)) => is_random_number(number),
+        Some((client, number)) => is_random_number(client) && is_hex(number),
+        None => is_random_number(text),
     }
 }
 

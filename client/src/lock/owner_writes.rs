@@ -1,7 +1,7 @@
 //! The writes with which an owner keeps and releases its lock. Each is conditional on the previous
 //! heartbeat, so none replaces an application's data.
 
-use super::foreign_keys::{FOREIGN_KEYS_ERROR, is_foreign_keys_error};
+use super::foreign_keys::{FOREIGN_HEARTBEAT_ERROR, is_foreign_keys_error};
 use super::keys::{Heartbeat, LockKeys};
 use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
@@ -54,7 +54,7 @@ impl LockKeys {
                 None => {
                     let (found, _) = self.get(&self.heartbeat_key).await?;
                     if (found.entry.iter()).any(|it| Heartbeat::parse(&it.value).is_none()) {
-                        return Err(FOREIGN_KEYS_ERROR);
+                        return Err(FOREIGN_HEARTBEAT_ERROR);
                     }
                     found.unchanged()
                 }

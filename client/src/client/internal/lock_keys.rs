@@ -5,17 +5,17 @@ use crate::lock::{
     HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, heartbeat_ttl, is_claim_id, is_heartbeat_of_claim,
     parse_queue,
 };
-use crate::{Client, Entry, ErrorCode, KeyError, Write};
+use crate::{Client, Entry, ErrorCode, KeyError, Offset, Write};
 
-/// Returns whether `key` is the queue of a lock, or the heartbeat of one of its waiters.
-fn belongs_to_queue(key: &[u8], value: Option<&[u8]>) -> bool {
-    if key.ends_with(QUEUE_SUFFIX) {
-        return value.and_then(parse_queue).is_some();
-    }
+/// The value of a key, and its offset if that is known.
+pub type ListedValue<'a> = (&'a [u8], Option<Offset>);
+
+/// Returns the name of the lock, if `key` is the heartbeat of one of its waiters.
+fn lock_of_waiter(key: &[u8]) -> Option<&[u8]> {
     let mut parts = key.rsplitn(2, |byte| *byte == b'/');
-    let (id, queue_key) = (parts.next().unwrap_or_default(), parts.next());
-    queue_key.is_some_and(|key| key.ends_with(QUEUE_SUFFIX))
-        && str::from_utf8(id).is_ok_and(is_claim_id)
+    let (id, queue_key) = (parts.next()?, parts.next()?);
+    let name = queue_key.strip_suffix(QUEUE_SUFFIX)?;
+    str::from_utf8(id).is_ok_and(is_claim_id).then_some(name)
 }
 
 /// Returns the lock's other key, if `key` has the name of a lock's owner or of its heartbeat.
@@ -26,19 +26,28 @@ fn partner_key(key: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns whether `key` is one of the keys of a lock, and not an application's key with a similar
 /// name. `value_of` returns the values of the keys beside it.
-pub fn belongs_to_lock<'a>(key: &[u8], value_of: impl Fn(&[u8]) -> Option<&'a [u8]>) -> bool {
-    let Some(partner) = partner_key(key) else {
-        return belongs_to_queue(key, value_of(key));
+pub fn belongs_to_lock<'a>(
+    key: &[u8],
+    value_of: impl Fn(&[u8]) -> Option<ListedValue<'a>>,
+) -> bool {
+    let Some((value, offset)) = value_of(key) else {
+        return false;
     };
-    let heartbeat = if key.ends_with(LOCK_SUFFIX) {
-        &partner
-    } else {
-        key
-    };
-    if value_of(heartbeat).is_some_and(is_heartbeat_of_claim) {
-        return true;
+    if key.ends_with(QUEUE_SUFFIX) {
+        return parse_queue(value).is_some();
     }
-    value_of(&partner).is_some() && value_of(heartbeat).and_then(heartbeat_ttl).is_some()
+    let Some(partner) = partner_key(key) else {
+        return lock_of_waiter(key).is_some();
+    };
+    match value_of(&partner) {
+        None => key.ends_with(HEARTBEAT_SUFFIX) && is_heartbeat_of_claim(value),
+        Some(_) if key.ends_with(HEARTBEAT_SUFFIX) => heartbeat_ttl(value).is_some(),
+        // A claim writes the owner before its heartbeat, so a later value is an application's.
+        Some((heartbeat, heartbeat_offset)) => {
+            let is_later = (offset.zip(heartbeat_offset)).is_some_and(|(own, other)| own > other);
+            heartbeat_ttl(heartbeat).is_some() && !is_later
+        }
+    }
 }
 
 impl Write {
@@ -60,7 +69,10 @@ impl Client {
             None => None,
         };
         let known = || partner.iter().chain([entry]);
-        let value_of = |key: &[u8]| known().find(|it| it.key == key).map(|it| &*it.value);
+        let value_of = |key: &[u8]| {
+            let found = known().find(|it| it.key == key)?;
+            Some((&*found.value, Some(found.offset)))
+        };
         Ok(belongs_to_lock(&entry.key, value_of))
     }
 
@@ -85,16 +97,27 @@ impl Client {
         Ok(keys)
     }
 
-    /// Returns whether the lock `name` exists, and the caller may read its heartbeat.
+    /// Returns whether the lock `name` has a claim that no other data has replaced, and the caller
+    /// may read its keys.
     async fn can_see_lock(&self, name: &[u8]) -> Result<bool, KeyError> {
-        match Box::pin(self.get([name, HEARTBEAT_SUFFIX].concat())).await {
-            Ok(found) => Ok((found.entry.iter()).any(|it| is_heartbeat_of_claim(&it.value))),
+        let has_claim = async {
+            let heartbeat = self.get([name, HEARTBEAT_SUFFIX].concat()).await?.entry;
+            let Some(heartbeat) = heartbeat.filter(|it| is_heartbeat_of_claim(&it.value)) else {
+                return Ok(false);
+            };
+            match self.get([name, LOCK_SUFFIX].concat()).await?.entry {
+                // The lock may have changed hands between the two reads.
+                Some(owner) if owner.offset > heartbeat.offset => self.is_key_of_lock(&owner).await,
+                _ => Ok(true),
+            }
+        };
+        match Box::pin(has_claim).await {
             Err(KeyError::Failed(cause))
                 if cause.error_code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) =>
             {
                 Ok(false)
             }
-            Err(error) => Err(error),
+            result => result,
         }
     }
 
@@ -109,14 +132,17 @@ impl Client {
     ) -> Result<Option<String>, KeyError> {
         for key in keys {
             let suffixes = [LOCK_SUFFIX, HEARTBEAT_SUFFIX, QUEUE_SUFFIX];
-            let Some(name) = suffixes.iter().find_map(|it| key.strip_suffix(*it)) else {
-                continue;
+            let name = match suffixes.iter().find_map(|it| key.strip_suffix(*it)) {
+                Some(name) => self.can_see_lock(name).await?.then_some(name),
+                None => lock_of_waiter(key),
             };
-            if self.can_see_lock(name).await? {
+            if let Some(name) = name {
                 let [key, name] = [key, name].map(String::from_utf8_lossy);
                 return Ok(Some(format!(
                     "nothing was stored, because {key:?} is a key of the lock or registration \
-                     {name:?}, which a put would break. Choose another key"
+                     \"{name}\", which a put would break. Choose another key. If the lock is no \
+                     longer in use, first delete \"{name}/lock\" and \"{name}/heartbeat\"",
+                    name = name.escape_debug()
                 )));
             }
         }

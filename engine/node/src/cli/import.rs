@@ -10,7 +10,7 @@ use super::shell_word;
 use crate::logging;
 use quorate_archive::progress::Meter;
 use quorate_client::internal::belongs_to_lock;
-use quorate_client::{Client, KeyError, Write};
+use quorate_client::{Client, KeyError, Offset, Write};
 use quorate_format::TTL_RANGE_MS;
 use quorate_http::json_bytes::decode_bytes;
 use serde::Deserialize;
@@ -46,8 +46,9 @@ struct EntryFields {
     ttl_ms: Option<u32>,
     #[serde(default)]
     lock: bool,
-    #[serde(rename = "offset")]
-    _offset: Option<IgnoredAny>,
+    /// A number, or a string in the HTTP API's form.
+    #[serde(default)]
+    offset: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -57,6 +58,7 @@ struct Entry {
     value: Vec<u8>,
     ttl_ms: Option<u32>,
     is_lock: bool,
+    offset: Option<Offset>,
 }
 
 fn required_bytes(
@@ -75,7 +77,9 @@ impl TryFrom<EntryFields> for Entry {
         if fields.ttl_ms.is_some_and(|ms| !TTL_RANGE_MS.contains(&ms)) {
             return Err("`ttl_ms` must be between 100 ms and 30 days".to_owned());
         }
+        let offset = (fields.offset.as_i64()).or_else(|| fields.offset.as_str()?.parse().ok());
         Ok(Self {
+            offset: offset.map(Offset),
             key: required_bytes("key", fields.key, fields.key_hex)?,
             value: required_bytes("value", fields.value, fields.value_hex)?,
             ttl_ms: fields.ttl_ms,
@@ -135,7 +139,7 @@ fn read_input(args: &ImportArgs) -> Result<BTreeMap<Vec<u8>, Entry>, Failure> {
 
 pub(super) fn run(args: &ImportArgs) -> Result<(), Failure> {
     let all = read_input(args)?;
-    let value_of = |key: &[u8]| all.get(key).map(|entry| &*entry.value);
+    let value_of = |key: &[u8]| all.get(key).map(|entry| (&*entry.value, entry.offset));
     let (of_locks, entries): (Vec<_>, Vec<_>) =
         (all.values()).partition(|entry| entry.is_lock || belongs_to_lock(&entry.key, value_of));
     if let Some(first) = of_locks.first() {

@@ -100,7 +100,7 @@ async fn lock_waiter_waits_a_full_ttl_after_a_restore_loses_the_owners_record() 
     let mut voter = with_conditions(fixed_voter().start()?);
     let earlier_owner = [
         Write::put("job/lock", "dead"),
-        Write::put("job/heartbeat", "100 lease-a"),
+        Write::put("job/heartbeat", "100 0123456789abcdef-a"),
     ];
     client_of(&voter).await?.write(&earlier_owner).await?;
     let dir = scratch_dir();

@@ -101,9 +101,9 @@ async fn leave_dead_owner_and_waiters(client: &Client) -> TestResult {
     let keys = [
         Write::put("job/lock", "dead"),
         Write::put("job/heartbeat", "1000 0123456789abcdef"),
-        Write::put("job/.waiters", "lease-b lease-c"),
-        Write::put("job/.waiters/lease-b", "1000 lease-b"),
-        Write::put("job/.waiters/lease-c", "1000 lease-c"),
+        Write::put("job/.waiters", "0123456789abcdef-b 0123456789abcdef-c"),
+        Write::put("job/.waiters/0123456789abcdef-b", "1000 0123456789abcdef-b"),
+        Write::put("job/.waiters/0123456789abcdef-c", "1000 0123456789abcdef-c"),
     ];
     client.write(&keys).await?;
     Ok(())
@@ -216,9 +216,15 @@ async fn waiters_that_leave_a_free_lock_unclaimed_are_skipped_and_removed() -> T
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let exited_waiters = [
-        Write::put("job/.waiters", "lease-b lease-c"),
-        Write::put("job/.waiters/lease-b", "3600000 lease-b"),
-        Write::put("job/.waiters/lease-c", "3600000 lease-c"),
+        Write::put("job/.waiters", "0123456789abcdef-b 0123456789abcdef-c"),
+        Write::put(
+            "job/.waiters/0123456789abcdef-b",
+            "3600000 0123456789abcdef-b",
+        ),
+        Write::put(
+            "job/.waiters/0123456789abcdef-c",
+            "3600000 0123456789abcdef-c",
+        ),
     ];
     client.write(&exited_waiters).await?;
     let began = tokio::time::Instant::now();

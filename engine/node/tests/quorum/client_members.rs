@@ -142,7 +142,7 @@ async fn first_list_of_members_with_heartbeats_takes_a_few_requests() -> TestRes
     let voter = counts.start_voter()?;
     let client = client_of(&voter).await?;
     let claim = |id: &str, ttl_ms| {
-        let heartbeat = format!("{ttl_ms} lease-1");
+        let heartbeat = format!("{ttl_ms} 0123456789abcdef-1");
         [("lock", ""), ("heartbeat", &heartbeat)]
             .map(|(key, value)| Write::put(format!("workers/{id}/{key}"), value))
     };
@@ -290,7 +290,7 @@ async fn worker_from_before_the_switch_stops_its_heartbeats_without_disappearing
     // A restore of an older backup leaves such keys, whose TTL does not count.
     let lookalike = [
         Write::put("workers/b/lock", ""),
-        Write::put("workers/b/heartbeat", "100 lease-b expiring"),
+        Write::put("workers/b/heartbeat", "100 0123456789abcdef-b expiring"),
     ];
     client.write(&lookalike).await?;
     switch_expiry_on(&voter);

@@ -385,7 +385,10 @@ async fn fleet_returns_to_heartbeats_after_a_restore_from_before_the_switch() ->
     let mut voter = with_conditions(voter.start()?);
     let client = client_of(&voter).await?;
     // A backup by release 0.7.0 can have such keys of a dead worker, whose TTLs have no effect.
-    let dead = [("lock", ""), ("heartbeat", "6000 lease-1 expiring")];
+    let dead = [
+        ("lock", ""),
+        ("heartbeat", "6000 0123456789abcdef-1 expiring"),
+    ];
     let put = |(key, value)| Write::put(format!("workers/x/{key}"), value);
     client.write(&dead.map(put)).await?;
     let backup = voter.directory().join("backup");

@@ -73,7 +73,12 @@ fn requests_with_an_uncertain_meaning_store_nothing() -> TestResult {
         curl.header("Idempotency-Key: 1").put("keys/k", ""),
         curl.header("If-Match: 1")
             .post("write", json!({ "writes": [{ "key": "k", "value": "" }] })),
+        curl.header("If-Match: 1").post("locks/k?ttl_ms=1000", ""),
+        curl.header("Idempotency-Key: 1")
+            .post("locks/k?ttl_ms=1000", ""),
+        curl.header("TTL: 1").post("members/w/k?ttl_ms=1000", ""),
         write(json!({ "key": "k" })),
+        write(json!({ "key": "k", "value": "", "ttl_ms": null })),
         write(json!({ "key": "k", "value": "", "if_ofset": "1" })),
         write(json!({ "key": "k", "value": "", "if_offset": null })),
         write(json!({ "key": "k", "value": "", "if_offset": 1 })),

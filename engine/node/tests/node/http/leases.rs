@@ -34,8 +34,11 @@ async fn lock_excludes_rust_owners_and_outlasts_the_node_that_has_granted_it() -
     assert!(client.try_lock("job", "rust", s(600)).await?.is_none());
     let lease = granted.text("lease");
     let fenced = second.header(&format!("Quorate-Lease: {lease}"));
+    for path in ["locks/other?ttl_ms=1000", "members/w/1?ttl_ms=1000"] {
+        fenced.post(path, "").expect_problem(400, "invalid");
+    }
     assert_eq!(
-        second.put(&format!("leases/{lease}"), "").text("token"),
+        fenced.put(&format!("leases/{lease}"), "").text("token"),
         granted.text("token")
     );
     fenced.put("keys/work", "").json();
@@ -153,7 +156,8 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
 fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestResult {
     let (voter, curl) = one_node()?;
     let lease = curl.post("locks/job?ttl_ms=600000", "a").text("lease");
-    for key in ["job/lock", "job/heartbeat", "job/.waiters"] {
+    let waiter = "job/.waiters/0123456789abcdef-1";
+    for key in ["job/lock", "job/heartbeat", "job/.waiters", waiter] {
         curl.put(&format!("keys/{key}"), "mine")
             .expect_problem(400, "invalid");
         let writes = json!({ "writes": [{ "key": key, "value": "mine" }] });
@@ -169,6 +173,7 @@ fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestRes
     assert!(refusal.contains("is a key of the lock"), "{refusal}");
     assert_eq!(curl.get("locks/job").text("owner"), "a");
     curl.put("keys/job/state", "running").json();
+    curl.put("keys/job/.waiters/alice", "").json();
     for key in ["heartbeat", "heartbeat", "lock"] {
         curl.put(&format!("keys/sensor/{key}"), "1700 rpm").json();
     }
@@ -198,6 +203,46 @@ fn import_leaves_out_half_of_a_lock_but_not_a_similar_key() -> TestResult {
         assert_eq!(imported.stdout.trim(), stored, "{export}");
     }
     curl.post("locks/job?ttl_ms=600000", "b").json();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn value_beside_a_stale_heartbeat_is_imported_and_stays_writable() -> TestResult {
+    let (voter, curl) = one_node()?;
+    curl.post("locks/job?ttl_ms=600000", "a").json();
+    client_of(&voter).await?.put("job/lock", "mine").await?;
+    let of_command = run(voter.client(&["list", "--json"]), "", WAIT_TIMEOUT).stdout;
+    for export in [of_command, curl.get("keys").json().to_string()] {
+        let imported = run(voter.client(&["import"]), &export, WAIT_TIMEOUT);
+        assert_eq!(imported.stdout.trim(), "1", "{export}");
+    }
+    curl.put("keys/job/lock", "still mine").json();
+    let refusal = curl.post("locks/job?ttl_ms=100", "");
+    refusal.expect_problem(400, "invalid");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiter_whose_queue_is_replaced_names_that_key_and_removes_its_own() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let client = client_of(&voter).await?;
+    let held = client.lock("job", "first", s(600)).await?;
+    let waiter = client_of(&voter).await?;
+    let waiting = tokio::spawn(async move {
+        let result = waiter.lock("job", "second", s(600)).await;
+        (result.map(drop), waiter)
+    });
+    let count_keys = || {
+        let entries = &curl.get("keys?prefix=job/.waiters").json()["entries"];
+        entries.as_array().map_or(0, Vec::len)
+    };
+    wait_for("the waiter's keys", || (count_keys() == 2).then_some(()));
+    client.put("job/.waiters", "mine").await?;
+    held.release().await?;
+    let (result, _waiter) = waiting.await?;
+    let message = result.expect_err("the queue has other data").to_string();
+    assert!(message.contains("followed by /.waiters is"), "{message}");
+    wait_for("only the value", || (count_keys() == 1).then_some(()));
     Ok(())
 }
 
@@ -233,9 +278,11 @@ fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> Tes
 fn value_that_begins_with_a_number_is_no_heartbeat() -> TestResult {
     let (_voter, curl) = one_node()?;
     curl.put("keys/probes/a/lock", "mine").json();
-    curl.put("keys/probes/a/heartbeat", "100 Continue").json();
-    curl.post("locks/probes/a?ttl_ms=100&wait_ms=60000", "")
-        .expect_problem(400, "invalid");
+    for value in ["100 Continue", "100 lease-1"] {
+        curl.put("keys/probes/a/heartbeat", value).json();
+        curl.post("locks/probes/a?ttl_ms=100&wait_ms=60000", "")
+            .expect_problem(400, "invalid");
+    }
     assert_eq!(
         curl.get("members?prefix=probes/").json()["members"],
         json!([])

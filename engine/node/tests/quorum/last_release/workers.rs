@@ -70,7 +70,10 @@ async fn workers_of_both_releases_see_each_other_and_never_share_an_id() -> Test
     assert_eq!([&swapped[0].value, &swapped[1].value], ["old", ""]);
 
     // Each follower sees a worker's keys expire.
-    let dead = [("lock", ""), ("heartbeat", "6000 lease-1 expiring")];
+    let dead = [
+        ("lock", ""),
+        ("heartbeat", "6000 0123456789abcdef-1 expiring"),
+    ];
     let put = |(key, value)| Write::put(format!("workers/x/{key}"), value).with_ttl(TTL);
     client.write(&dead.map(put)).await?;
     old_rival.wait_for_members(&wait_for_count(&mut history, 3).await?);
