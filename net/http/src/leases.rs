@@ -7,6 +7,7 @@ use crate::problem::{Code, Problem};
 use crate::request::Request;
 use crate::response::{OffsetText, Response, json_response, new_response, to_millis};
 use crate::tokens::Token;
+use crate::writes::WriteHeaders;
 use bytes::Bytes;
 use hyper::StatusCode;
 use quorate_client::internal::{GrantedLease, Lease, LeaseRequest};
@@ -61,6 +62,11 @@ pub(crate) async fn acquire(
     is_registration: bool,
 ) -> Result<Response, Problem> {
     let query = request.query(&["ttl_ms", "wait_ms"])?;
+    if WriteHeaders::parse_without_conditions(&request, None)?.has_idempotency_key() {
+        return Err(Problem::invalid(
+            "Idempotency-Key cannot make an acquisition safe to repeat. Remove the header",
+        ));
+    }
     let ttl = query.ttl()?.ok_or_else(|| {
         Problem::invalid("ttl_ms is missing. Give the time after which a dead owner is replaced")
     })?;
@@ -99,7 +105,9 @@ pub(crate) async fn acquire(
 
 fn lease_in_path(request: &Request, text: &str) -> Result<Lease, Problem> {
     request.query(&[])?;
-    Lease::decode("the end of the path", text.as_bytes())
+    let lease = Lease::decode("the end of the path", text.as_bytes())?;
+    WriteHeaders::parse_without_conditions(request, Some(&lease))?;
+    Ok(lease)
 }
 
 pub(crate) async fn renew(request: Request, lease: &str) -> Result<Response, Problem> {

@@ -21,6 +21,7 @@ mod leases;
 mod listener;
 mod lists;
 mod log;
+mod misspelt_headers;
 mod preconditions;
 mod problem;
 mod request;

@@ -1,6 +1,7 @@
 //! Atomic writes and renewals of several keys, and the headers that any write can have.
 
 use crate::json_bytes::decode_bytes;
+use crate::misspelt_headers::refuse_misspelt_headers;
 use crate::preconditions::Preconditions;
 use crate::problem::{Code, Problem};
 use crate::request::{Request, parse_offset};
@@ -19,39 +20,9 @@ pub(crate) struct WriteHeaders<'a> {
     idempotency_key: Option<&'a str>,
 }
 
-/// Returns whether the lowercase `name` is meant as a fence, a condition or a TTL, but is none.
-fn is_misspelt_header(name: &str) -> bool {
-    const GUARDS: [&str; 4] = [
-        "quorate-lease",
-        "if-match",
-        "if-none-match",
-        "idempotency-key",
-    ];
-    /// The preconditions that HTTP defines only for reads.
-    const OF_READS: [&str; 2] = ["if-range", "if-modified-since"];
-    const GUESSES: [&str; 4] = ["lease", "ttl", "quorate-ttl-ms", "content-range"];
-    const TYPOS_MAX: usize = 2;
-    if GUARDS.contains(&name) || OF_READS.contains(&name) {
-        return false;
-    }
-    let unprefixed = name.strip_prefix("x-").or(name.strip_prefix("x_"));
-    let unprefixed = unprefixed.unwrap_or(name);
-    // The distance is too costly for the headers that every request has.
-    let is_near_guard = (unprefixed.starts_with(['i', 'q']) || name.ends_with("lease"))
-        && (GUARDS.iter()).any(|guard| strsim::osa_distance(guard, unprefixed) <= TYPOS_MAX);
-    let has_reserved_prefix = name.starts_with("quorate") || name.starts_with("if-");
-    is_near_guard || has_reserved_prefix || GUESSES.contains(&unprefixed)
-}
-
 impl<'a> WriteHeaders<'a> {
     pub(crate) fn parse(request: &'a Request) -> Result<Self, Problem> {
-        let mut names = request.head.headers.keys();
-        if let Some(name) = names.find(|name| is_misspelt_header(name.as_str())) {
-            return Err(Problem::invalid(format!(
-                "the header {name} would have no effect. A write takes Quorate-Lease, If-Match, \
-                 If-None-Match and Idempotency-Key, and a TTL as the parameter ttl_ms"
-            )));
-        }
+        refuse_misspelt_headers(&request.head.headers)?;
         let lease = request.header("quorate-lease")?;
         let lease = lease.map(|text| Lease::decode("Quorate-Lease", text.as_bytes()));
         Ok(Self {
@@ -67,6 +38,21 @@ impl<'a> WriteHeaders<'a> {
             return Err(Problem::invalid(text));
         }
         Self::parse(request)
+    }
+
+    /// Parses the headers of a request that cannot be fenced, unless by `own_lease`, which it checks
+    /// by itself.
+    pub(crate) fn parse_without_conditions(
+        request: &'a Request,
+        own_lease: Option<&Lease>,
+    ) -> Result<Self, Problem> {
+        let headers = Self::parse_without_preconditions(request)?;
+        if headers.lease.is_some() && headers.lease.as_ref() != own_lease {
+            let text = "Quorate-Lease fences only writes of keys and appends to the log. Remove \
+                        the header";
+            return Err(Problem::invalid(text));
+        }
+        Ok(headers)
     }
 
     pub(crate) fn has_idempotency_key(&self) -> bool {
@@ -169,8 +155,8 @@ struct WriteBody {
     writes: Vec<WriteItem>,
 }
 
-/// One put or delete. A condition cannot be `null`, because a caller that has failed to find an
-/// offset would otherwise write without one.
+/// One put or delete. A condition or a TTL cannot be `null`, because a caller that has failed to
+/// find its value would otherwise write without it.
 #[derive(Deserialize)]
 #[serde(
     deny_unknown_fields,
@@ -183,6 +169,7 @@ struct WriteItem {
     value_hex: Option<String>,
     #[serde(default)]
     delete: bool,
+    #[serde(default, deserialize_with = "not_null")]
     ttl_ms: Option<u64>,
     #[serde(default, deserialize_with = "not_null")]
     if_offset: Option<String>,
@@ -194,8 +181,12 @@ struct WriteItem {
     if_end: Option<String>,
 }
 
-fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    String::deserialize(deserializer).map(Some)
+fn not_null<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    T::deserialize(deserializer).map(Some)
 }
 
 impl WriteItem {
@@ -255,6 +246,7 @@ pub(crate) async fn renew(mut request: Request) -> Result<Response, Problem> {
         results: Vec<&'static str>,
     }
     request.query(&[])?;
+    WriteHeaders::parse_without_conditions(&request, None)?;
     let body: Body = request.json().await?;
     let keys = body.keys.into_iter().map(KeyAtOffset::parse);
     let keys = keys.collect::<Result<Vec<_>, _>>()?;
