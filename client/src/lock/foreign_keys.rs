@@ -9,7 +9,7 @@
 //! deletes it without a condition, which would keep failing on a link whose commits take longer
 //! than the interval of the waiter's heartbeats.
 
-use super::keys::{LockKeys, LockState};
+use super::keys::{LockKeys, LockState, heartbeat_ttl, is_heartbeat_of_claim};
 use crate::cursor::LogCursor;
 use crate::key_error::KeyError;
 use quorate_types::Offset;
@@ -63,14 +63,18 @@ impl LockKeys {
             let later_owner = state
                 .fencing_token()
                 .filter(|token| heartbeat.offset < *token);
-            return Ok(match later_owner {
-                // The heartbeat may have been read just before a claim.
-                Some(token) => {
-                    let (newest, _) = self.get(&self.heartbeat_key).await?;
-                    newest.entry.is_some_and(|entry| entry.offset < token)
-                }
-                None => state.owners_heartbeat().is_none(),
-            });
+            // The heartbeat may have been read just before a claim.
+            if let Some(token) = later_owner {
+                let (newest, _) = self.get(&self.heartbeat_key).await?;
+                return Ok(newest.entry.is_some_and(|entry| entry.offset < token));
+            }
+            if state.owners_heartbeat().is_none() {
+                return Ok(true);
+            }
+            // A heartbeat that a contender has recreated names no claim, so it proves nothing.
+            if is_heartbeat_of_claim(&heartbeat.value) {
+                return Ok(false);
+            }
         }
         let Some(token) = state.fencing_token() else {
             return Ok(false);
@@ -86,7 +90,8 @@ impl LockKeys {
         }
     }
 
-    /// Returns whether the log has a heartbeat at `offset`, or a record that may have replaced one.
+    /// Returns whether the log has a claim's heartbeat at `offset`, or a later heartbeat or
+    /// tombstone that may have replaced one in a compaction.
     async fn has_had_heartbeat(&self, offset: Offset, log_end: Offset) -> Result<bool, KeyError> {
         let mut cursor = LogCursor::for_key_prefix(&self.heartbeat_key, offset, log_end);
         let mut search_end = offset + 1;
@@ -98,8 +103,13 @@ impl LockKeys {
                 search_end = log_end;
             }
             let found = cursor.decode(|record| {
-                let is_heartbeat = record.key == Some(&self.heartbeat_key);
-                (is_heartbeat && record.offset < search_end).then_some(())
+                let is_evidence = match record.value {
+                    Some(value) if record.offset == offset => is_heartbeat_of_claim(value),
+                    Some(value) => heartbeat_ttl(value).is_some(),
+                    None => record.offset > offset,
+                };
+                let has_key = record.key == Some(&self.heartbeat_key);
+                (has_key && is_evidence && record.offset < search_end).then_some(())
             })?;
             if !found.is_empty() {
                 return Ok(true);

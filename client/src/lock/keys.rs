@@ -126,7 +126,6 @@ pub(crate) fn parse_queue(value: &[u8]) -> Option<impl Iterator<Item = &str>> {
 }
 
 /// Returns whether a claim has written this value of a heartbeat, beyond doubt.
-#[cfg(feature = "internal")]
 pub(crate) fn is_heartbeat_of_claim(value: &[u8]) -> bool {
     Heartbeat::parse(value).is_some_and(|heartbeat| is_claim_id(heartbeat.claim_id))
 }

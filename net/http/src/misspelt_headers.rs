@@ -18,10 +18,15 @@ const READ_PRECONDITIONS: [&str; 2] = ["if-range", "if-modified-since"];
 const TTL_HEADER: &str = "quorate-ttl-ms";
 
 /// The names of the API's parameters and of other conventions, without their separators.
-const GUESSES: [&str; 10] = [
+const GUESSES: [&str; 15] = [
     "lease",
+    "leaseid",
+    "fencingtoken",
     "ttl",
     "ttlms",
+    "ttlseconds",
+    "timetolive",
+    "waitms",
     "ifabsent",
     "ifoffset",
     "ifother",

@@ -186,7 +186,11 @@ where
     D: serde::Deserializer<'de>,
     T: Deserialize<'de>,
 {
-    T::deserialize(deserializer).map(Some)
+    let text = "a condition or ttl_ms is null. Give it a value, or leave the member out";
+    let value = Option::deserialize(deserializer)?;
+    value
+        .map(Some)
+        .ok_or_else(|| serde::de::Error::custom(text))
 }
 
 impl WriteItem {

@@ -2,8 +2,7 @@
 //! put by hand must not replace.
 
 use crate::lock::{
-    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, heartbeat_ttl, is_claim_id, is_heartbeat_of_claim,
-    parse_queue,
+    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_claim_id, is_heartbeat_of_claim, parse_queue,
 };
 use crate::{Client, Entry, ErrorCode, KeyError, Offset, Write};
 
@@ -18,14 +17,13 @@ fn lock_of_waiter(key: &[u8]) -> Option<&[u8]> {
     str::from_utf8(id).is_ok_and(is_claim_id).then_some(name)
 }
 
-/// Returns the lock's other key, if `key` has the name of a lock's owner or of its heartbeat.
-fn partner_key(key: &[u8]) -> Option<Vec<u8>> {
-    let replace = |suffix, other| Some([key.strip_suffix(suffix)?, other].concat());
-    replace(LOCK_SUFFIX, HEARTBEAT_SUFFIX).or_else(|| replace(HEARTBEAT_SUFFIX, LOCK_SUFFIX))
+/// Returns the key of the heartbeat, if `key` has the name of a lock's owner.
+fn heartbeat_key_of_owner(key: &[u8]) -> Option<Vec<u8>> {
+    Some([key.strip_suffix(LOCK_SUFFIX)?, HEARTBEAT_SUFFIX].concat())
 }
 
 /// Returns whether `key` is one of the keys of a lock, and not an application's key with a similar
-/// name. `value_of` returns the values of the keys beside it.
+/// name. In doubt, it is an application's. `value_of` returns the values of the keys beside it.
 pub fn belongs_to_lock<'a>(
     key: &[u8],
     value_of: impl Fn(&[u8]) -> Option<ListedValue<'a>>,
@@ -36,18 +34,21 @@ pub fn belongs_to_lock<'a>(
     if key.ends_with(QUEUE_SUFFIX) {
         return parse_queue(value).is_some();
     }
-    let Some(partner) = partner_key(key) else {
+    if key.ends_with(HEARTBEAT_SUFFIX) {
+        return is_heartbeat_of_claim(value);
+    }
+    let Some(heartbeat_key) = heartbeat_key_of_owner(key) else {
         return lock_of_waiter(key).is_some();
     };
-    match value_of(&partner) {
-        None => key.ends_with(HEARTBEAT_SUFFIX) && is_heartbeat_of_claim(value),
-        Some(_) if key.ends_with(HEARTBEAT_SUFFIX) => heartbeat_ttl(value).is_some(),
+    value_of(&heartbeat_key).is_some_and(|(heartbeat, heartbeat_offset)| {
         // A claim writes the owner before its heartbeat, so a later value is an application's.
-        Some((heartbeat, heartbeat_offset)) => {
-            let is_later = (offset.zip(heartbeat_offset)).is_some_and(|(own, other)| own > other);
-            heartbeat_ttl(heartbeat).is_some() && !is_later
-        }
-    }
+        let is_later = (offset.zip(heartbeat_offset)).is_some_and(|(own, other)| own > other);
+        is_heartbeat_of_claim(heartbeat) && !is_later
+    })
+}
+
+fn quote(key: &[u8]) -> String {
+    format!("{:?}", String::from_utf8_lossy(key))
 }
 
 impl Write {
@@ -64,11 +65,11 @@ impl Client {
     /// # Errors
     /// See [`Self::get`].
     pub async fn is_key_of_lock(&self, entry: &Entry) -> Result<bool, KeyError> {
-        let partner = match partner_key(&entry.key) {
+        let heartbeat = match heartbeat_key_of_owner(&entry.key) {
             Some(key) => self.get(key).await?.entry,
             None => None,
         };
-        let known = || partner.iter().chain([entry]);
+        let known = || heartbeat.iter().chain([entry]);
         let value_of = |key: &[u8]| {
             let found = known().find(|it| it.key == key)?;
             Some((&*found.value, Some(found.offset)))
@@ -132,19 +133,23 @@ impl Client {
     ) -> Result<Option<String>, KeyError> {
         for key in keys {
             let suffixes = [LOCK_SUFFIX, HEARTBEAT_SUFFIX, QUEUE_SUFFIX];
-            let name = match suffixes.iter().find_map(|it| key.strip_suffix(*it)) {
-                Some(name) => self.can_see_lock(name).await?.then_some(name),
-                None => lock_of_waiter(key),
+            let (name, remedy) = match suffixes.iter().find_map(|it| key.strip_suffix(*it)) {
+                Some(name) if self.can_see_lock(name).await? => {
+                    let [owner, heartbeat] =
+                        [LOCK_SUFFIX, HEARTBEAT_SUFFIX].map(|it| quote(&[name, it].concat()));
+                    let remedy = format!(
+                        ". If the lock is no longer in use, first delete {owner} and {heartbeat}"
+                    );
+                    (name, remedy)
+                }
+                None if let Some(name) = lock_of_waiter(key) => (name, String::new()),
+                _ => continue,
             };
-            if let Some(name) = name {
-                let [key, name] = [key, name].map(String::from_utf8_lossy);
-                return Ok(Some(format!(
-                    "nothing was stored, because {key:?} is a key of the lock or registration \
-                     \"{name}\", which a put would break. Choose another key. If the lock is no \
-                     longer in use, first delete \"{name}/lock\" and \"{name}/heartbeat\"",
-                    name = name.escape_debug()
-                )));
-            }
+            let [key, name] = [key, name].map(quote);
+            return Ok(Some(format!(
+                "nothing was stored, because {key} is a key of the lock or registration {name}, \
+                 which a put would break. Choose another key{remedy}"
+            )));
         }
         Ok(None)
     }

@@ -159,6 +159,10 @@ async fn copy_keys(
             }
             Some(current) => current.unchanged(),
         };
+        if (target.find_conflict_with_lock([&*entry.key]).await?).is_some() {
+            print_note(&entry.key, "is a key of a lock here, so it is not copied")?;
+            continue;
+        }
         copies.push(KeyCopy { entry, condition });
     }
     for created in present.values().filter(|entry| is_wrong_put(entry)) {

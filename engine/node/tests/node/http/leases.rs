@@ -278,7 +278,7 @@ fn compacted_log_still_tells_other_data_from_a_lock_without_a_heartbeat() -> Tes
 fn value_that_begins_with_a_number_is_no_heartbeat() -> TestResult {
     let (_voter, curl) = one_node()?;
     curl.put("keys/probes/a/lock", "mine").json();
-    for value in ["100 Continue", "100 lease-1"] {
+    for value in ["100 unknown", "100 Continue", "100 lease-1"] {
         curl.put("keys/probes/a/heartbeat", value).json();
         curl.post("locks/probes/a?ttl_ms=100&wait_ms=60000", "")
             .expect_problem(400, "invalid");
@@ -289,6 +289,23 @@ fn value_that_begins_with_a_number_is_no_heartbeat() -> TestResult {
     );
     let entries = &curl.get("keys?prefix=probes/").json()["entries"];
     assert_eq!(entries.as_array().map(Vec::len), Some(2));
+    Ok(())
+}
+
+#[test]
+fn deleted_data_under_the_name_of_a_heartbeat_makes_no_lock() -> TestResult {
+    let (_voter, curl) = one_node()?;
+    curl.put("keys/doors/a/lock", "closed").json();
+    curl.put("keys/doors/a/heartbeat", "alive").json();
+    curl.delete("keys/doors/a/heartbeat").json();
+    curl.put("keys/doors/b/lock", "closed").json();
+    curl.delete("keys/doors/b/heartbeat").json();
+    for name in ["doors/a", "doors/b"] {
+        curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "")
+            .expect_problem(400, "invalid");
+    }
+    let members = &curl.get("members?prefix=doors/").json()["members"];
+    assert_eq!(*members, json!([]));
     Ok(())
 }
 

@@ -43,13 +43,14 @@ pub(super) fn cluster_id(nodes: &Started) -> String {
 async fn deleted_keys_come_back_without_locks_and_without_overwriting_newer_ones() -> TestResult {
     let (nodes, archive) = (single_voter()?, Archive::new());
     archive.update_from(&nodes, &[]);
-    for key in ["jobs/a", "jobs/b", "jobs/door/lock"] {
+    for key in ["jobs/a", "jobs/b", "jobs/door/lock", "jobs/later/.waiters"] {
         nodes.until_done(&["put", key, "old", "--if-absent"]);
     }
     let client = quorate_client::connect(nodes.client(1)).await?;
     let _lock = client.lock("jobs/leader", "", s(3600)).await?;
     nodes.until_done(&["delete", "--prefix", "jobs/"]);
     nodes.put("jobs/b", "new");
+    let _later_lock = client.lock("jobs/later", "", s(3600)).await?;
 
     archive.update_from(&nodes, &[]);
     let log = nodes.until_done(&["tail"]);
