@@ -40,8 +40,8 @@ impl<'a> WriteHeaders<'a> {
         Self::parse(request)
     }
 
-    /// Parses the headers of a request that cannot be fenced, unless by `own_lease`, which it checks
-    /// by itself.
+    /// Parses the headers of a request that cannot be fenced, unless by `own_lease`, which it
+    /// checks by itself.
     pub(crate) fn parse_without_conditions(
         request: &'a Request,
         own_lease: Option<&Lease>,
