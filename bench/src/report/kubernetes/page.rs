@@ -3,7 +3,7 @@
 use super::parts::{Part, SYSTEMS};
 use crate::commands::comparisons::kubernetes::arguments::ETCD_SETTINGS;
 use crate::commands::comparisons::kubernetes::figures::{
-    DISK_RATIO_LABEL, GENERATOR_LAG_MS_MAX, RunResult, format_figure,
+    DISK_RATIO_LABEL, GENERATOR_LAG_MS_MAX, RunResult,
 };
 use crate::commands::comparisons::kubernetes::model::{KEY_BYTES, Kind, Model, Workload};
 use crate::measure::table;
