@@ -43,11 +43,14 @@ fn is_misspelt(name: &str) -> bool {
     if GUARDS.contains(&name) || READ_PRECONDITIONS.contains(&name) {
         return false;
     }
+    // Proxies put `X-` before their own headers, which may name the product.
+    let is_reserved = name.starts_with("quorate");
     let unprefixed = name.strip_prefix("x-").or(name.strip_prefix("x_"));
     let name = unprefixed.unwrap_or(name);
-    let has_reserved_prefix =
-        name.starts_with("quorate") || name.split(['-', '_']).next() == Some("if");
-    let is_guess = |guess: &str| (name.bytes().filter(u8::is_ascii_alphanumeric)).eq(guess.bytes());
+    let has_reserved_prefix = is_reserved || name.split(['-', '_']).next() == Some("if");
+    let subject = name.strip_prefix("quorate").unwrap_or(name);
+    let letters = || subject.bytes().filter(u8::is_ascii_alphanumeric);
+    let is_guess = |guess: &str| letters().eq(guess.bytes());
     let is_near = |known: &str| strsim::osa_distance(known, name) <= known.len() / LETTERS_PER_TYPO;
     // The distance is too costly for the headers that every request has.
     let may_be_near = name.starts_with(['i', 'q']) || name.ends_with("lease");
@@ -82,7 +85,8 @@ mod tests {
     #[test]
     fn headers_of_clients_and_proxies_are_harmless() {
         let names = "host content-length x-request-id traceparent x-release sentry-release \
-                     x-cache-ttl quorum-id iframe-id istio-version if-modified-since if-match";
+                     x-cache-ttl quorum-id iframe-id istio-version if-modified-since if-match \
+                     x-quorate-route x-quorate-node";
         for name in names.split_whitespace() {
             assert!(!is_misspelt(name), "{name}");
         }
