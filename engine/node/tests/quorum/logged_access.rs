@@ -24,6 +24,7 @@ use quorate_wire::metadata::MetadataRequest;
 use quorate_wire::{ApiResponse, Uuid};
 use rustix::process::Signal;
 use std::fmt::{Display, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
@@ -458,8 +459,13 @@ fn full_acl_tables_reject_new_entries_and_reach_a_wiped_node_by_snapshot() -> Te
     for id in 1..=3 {
         fs::write(secured.voters.data_dir(id).join("users.txt"), &users)?;
         fs::write(secured.voters.data_dir(id).join("acls.txt"), &lines)?;
+        // A debug build takes long to parse these files, so each node gets the time of one wait.
+        secured.voters.start(id)?;
+        wait_for("the node listens", || {
+            TcpStream::connect(secured.voters.address(id)).ok()
+        });
     }
-    secured.voters.start_all()?;
+    secured.voters.leader()?;
     secured.switch();
     assert_refused(
         &command(&secured, &["user", "add", "bob"], "secret"),
