@@ -3,6 +3,7 @@
 use crate::error::ClientError;
 use crate::failed_condition::FailedCondition;
 use crate::sentence::debug_as_display;
+use bytes::Bytes;
 use quorate_format::BatchError;
 use quorate_types::{ErrorCode, Offset};
 use std::sync::Arc;
@@ -33,6 +34,15 @@ pub enum KeyError {
     /// An argument is invalid.
     #[error("{0}")]
     Invalid(&'static str),
+    /// A lock and other data would share a key, so one of them would overwrite the other.
+    #[error("{message}")]
+    #[non_exhaustive]
+    LockConflict {
+        /// The key that both would use.
+        key: Bytes,
+        /// Which of the two has the key, and what to do.
+        message: String,
+    },
     /// The leader has sent damaged records.
     #[error("the leader sent a damaged batch: {0}")]
     Damaged(#[from] BatchError),

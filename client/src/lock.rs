@@ -32,6 +32,7 @@ mod registration;
 mod registry;
 mod renewer;
 mod vacancy;
+mod waiter_key;
 mod wakeup;
 
 pub use held::Lock;
@@ -43,7 +44,7 @@ pub use registration::Registration;
 pub(crate) use cleanup::Phase;
 pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, expiring_registration_ttl, heartbeat_ttl};
 #[cfg(feature = "internal")]
-pub(crate) use keys::{QUEUE_SUFFIX, is_claim_id, is_heartbeat_of_claim, parse_queue};
+pub(crate) use keys::{QUEUE_SUFFIX, is_claim_id, is_heartbeat, parse_queue};
 pub(crate) use owner::OwnerReader;
 pub(crate) use registration::{RegistrationRequest, remove_if_expired};
 pub(crate) use renewer::RENEWALS_PER_TTL;
@@ -151,6 +152,18 @@ impl Locks {
         let heartbeat = keys::Heartbeat::parse(value)?;
         let is_abandoned = self.registry.is_claim_abandoned(heartbeat.claim_id);
         (!heartbeat.is_expiring && !is_abandoned).then_some(heartbeat.ttl)
+    }
+
+    /// Returns whether the log has a claim of the lock `name` with `token`, with its own heartbeat.
+    #[cfg(feature = "internal")]
+    pub(crate) async fn is_claim_in_log(
+        &self,
+        name: &[u8],
+        token: Offset,
+    ) -> Result<bool, KeyError> {
+        let keys = LockKeys::new(&self.registry, name);
+        let found = keys.find_heartbeat_in_log(token, token + 2).await?;
+        Ok(found == foreign_keys::LoggedHeartbeat::Found)
     }
 
     pub(crate) fn owner_reader(&self, name: &[u8]) -> OwnerReader {

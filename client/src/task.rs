@@ -1,6 +1,8 @@
 //! Background tasks that end with their owner.
 
 use crate::error::ClientError;
+use crate::key_error::KeyError;
+use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -48,6 +50,21 @@ impl<T> Drop for Task<T> {
     fn drop(&mut self) {
         self.handle.abort();
     }
+}
+
+/// Runs `calls` so that they share round trips, and returns their results in order.
+pub(crate) async fn run_concurrently<T: Send + 'static>(
+    calls: Vec<impl Future<Output = Result<T, KeyError>> + Send + 'static>,
+) -> Result<Vec<T>, KeyError> {
+    const RUNNING_MAX: usize = 256;
+    let mut results = Vec::with_capacity(calls.len());
+    let mut calls = calls.into_iter();
+    let mut running = VecDeque::from_iter(calls.by_ref().take(RUNNING_MAX).map(Task::spawn));
+    while let Some(task) = running.pop_front() {
+        results.push(task.await??);
+        running.extend(calls.next().map(Task::spawn));
+    }
+    Ok(results)
 }
 
 /// Returns the error of a call whose background task was dropped by its runtime.

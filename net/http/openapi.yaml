@@ -468,6 +468,7 @@ components:
         value_hex: { $ref: "#/components/schemas/Hex" }
         offset: { $ref: "#/components/schemas/Offset" }
         ttl_ms: { $ref: "#/components/schemas/KeyTtl" }
+        lock: { type: boolean, description: Marks the owner of a lock whose heartbeat is not on this page. }
     WatchLine:
       type: object
       description: Either `changes` and `position`, or the `error` that ends the stream.

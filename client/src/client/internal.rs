@@ -8,6 +8,7 @@ mod backup;
 mod batch_stream;
 mod callers;
 mod changes;
+mod checked_puts;
 mod history;
 mod lock_keys;
 mod nodes;

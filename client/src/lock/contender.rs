@@ -13,29 +13,23 @@
 //! the dead waiters as fast as those expire.
 
 use super::cleanup::{CleanupDuty, Phase};
-use super::foreign_keys::is_foreign_keys_error;
 use super::heartbeats::Claim;
 use super::held::Lock;
-use super::keys::{
-    Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, UNKNOWN_CLAIM_ID, renewed_key,
-};
+use super::keys::{Heartbeat, LockKeys, LockRequest, LockState, TTL_RANGE, UNKNOWN_CLAIM_ID};
 use super::vacancy::Vacancy;
+use super::waiter_key::{WaiterKey, delete_waiter_write};
 use super::wakeup::{KeyChangeWait, KeyChangeWatcher, POLL_INTERVAL};
 use crate::clock::BootInstant;
-use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
 use crate::task::Task;
-use bytes::Bytes;
 use quorate_types::Offset;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 /// The longest queue. Further contenders wait for a place in it.
 const WAITERS_MAX: usize = 1024;
-
-/// The number of a waiter's heartbeats in one TTL.
-const WAITER_HEARTBEATS_PER_TTL: u32 = 3;
 
 /// The longest TTL of a claim for which no call is waiting. It outlasts a cancelled attempt.
 const UNWANTED_CLAIM_TTL: Duration = Duration::from_secs(2);
@@ -62,6 +56,7 @@ pub(super) struct Contender {
     change_watcher: KeyChangeWatcher,
     vacancy: Vacancy,
     duty: CleanupDuty,
+    waiter_key: Arc<WaiterKey>,
     /// The task that sends the waiter's heartbeats, while this contender may be in the queue.
     heartbeat_task: Option<Task<()>>,
     /// The first waiter for whose claim this contender has waited outside the queue.
@@ -85,6 +80,7 @@ impl Contender {
             change_watcher: KeyChangeWatcher::new(&keys.registry),
             vacancy: Vacancy::default(),
             duty: keys.new_cleanup_duty(),
+            waiter_key: WaiterKey::new(&keys, &claim_id),
             uses_expiry: (!request.may_expire).then_some(false),
             keys,
             request,
@@ -143,7 +139,7 @@ impl Contender {
                 // The next read shows the result. The caller does not own the lock in either case.
                 Err(KeyError::Unknown(_)) if self.request.may_wait => {}
                 Err(KeyError::Unknown(cause)) => return Err(KeyError::Failed(cause)),
-                Err(error) if is_foreign_keys_error(&error) => return Err(error),
+                Err(error @ KeyError::LockConflict { .. }) => return Err(error),
                 Err(_) if Some(Instant::now()) < tolerates_refusals_until => {
                     sleep(POLL_INTERVAL).await;
                 }
@@ -250,16 +246,13 @@ impl Contender {
         if !self.request.may_wait || state.waiters().count() >= WAITERS_MAX {
             return Ok(false);
         }
-        let writes = self.keys.enqueue_writes(state, &self.heartbeat_value());
-        let result = self.keys.write(&writes).await;
+        let enqueue = self.keys.enqueue_write(state, &self.claim_id);
+        let heartbeat = self.heartbeat_value();
+        let result = self.waiter_key.put_with(vec![enqueue], &heartbeat).await;
         if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
-            let [heartbeat, _] = writes;
-            let offset = result.as_ref().copied().unwrap_or_default();
-            let (keys, ttl) = (self.keys.clone(), self.request.ttl);
-            let expiring_key = (self.heartbeat_value().is_expiring)
-                .then(|| keys.waiter_key(&self.claim_id).into());
-            let sender = keep_waiter_alive(keys, heartbeat, expiring_key, offset, ttl);
-            self.heartbeat_task = Some(Task::spawn(sender));
+            let offset = result.as_ref().ok().map(|first| *first + 1);
+            let task = Arc::clone(&self.waiter_key).keep_alive(&heartbeat, offset);
+            self.heartbeat_task = Some(task);
         }
         match result {
             Err(error) if error.is_policy_violation() => Ok(false),
@@ -274,7 +267,8 @@ impl Contender {
         id: &str,
     ) -> Result<Option<KeyChangeWait>, KeyError> {
         let keys = &self.keys;
-        let (found, _) = keys.get(&keys.waiter_key(id)).await?;
+        let key = keys.waiter_key(id);
+        let (found, _) = keys.get(&key).await?;
         let check = keys.check_heartbeat(&found, Offset(0), self.request.ttl);
         if let Some(wait) = check.await? {
             return Ok(Some(wait));
@@ -283,9 +277,9 @@ impl Contender {
         if found.entry.is_some()
             || keys.get(&keys.queue_key).await?.0.entry == state.queue_lookup.entry
         {
-            let [delete, dequeue] = keys.dequeue_writes(state, id);
-            keys.write(&[delete.only_if(found.unchanged()), dequeue])
-                .await?;
+            let mut writes = Vec::from_iter(delete_waiter_write(&key, &found));
+            writes.push(keys.dequeue_write(state, id));
+            keys.write(&writes).await?;
             self.awaited_queue_head = None;
         }
         Ok(None)
@@ -331,12 +325,17 @@ impl Contender {
         ];
         // The skipped waiters lose their places, so that they do not delay the next owner too.
         let place = state.queue_position(&self.claim_id);
-        let leaving_count = place.map_or_else(|| state.waiters().count(), |own| own + 1);
-        if leaving_count > 0 || self.heartbeat_task.is_some() {
-            writes.extend(keys.dequeue_front_writes(state, leaving_count));
+        let waiters = Vec::from_iter(state.waiters());
+        let (skipped, rest) = waiters.split_at(place.unwrap_or(waiters.len()));
+        if !waiters.is_empty() || self.heartbeat_task.is_some() {
+            writes.push(keys.replace_queue_write(state, rest.get(1..).unwrap_or_default()));
+            writes.extend(keys.delete_waiters_writes(skipped).await?);
         }
         let sent_at = BootInstant::now();
-        let result = keys.write(&writes).await;
+        let result = match place {
+            Some(_) => self.waiter_key.delete_with(writes).await,
+            None => keys.write(&writes).await,
+        };
         match &result {
             Err(KeyError::Unknown(_)) => self.claim_sent_at = self.claim_sent_at.or(Some(sent_at)),
             // The leader may have no memory for more expiring keys, but still take heartbeats.
@@ -376,58 +375,26 @@ impl Contender {
     }
 }
 
-/// Rewrites a waiter's heartbeat, which was last seen at `offset`, but never recreates it. If the
-/// heartbeat has an `expiring_key`, it is renewed instead for as long as that succeeds.
-async fn keep_waiter_alive(
-    keys: LockKeys,
-    heartbeat: Write,
-    expiring_key: Option<Bytes>,
-    mut offset: Offset,
-    ttl: Duration,
-) {
-    loop {
-        let mut renewed_at = BootInstant::now();
-        if let Some(key) = &expiring_key {
-            let renewer = &keys.registry.renewer;
-            let renew = |at| renewer.renew_when_due(vec![renewed_key(key, offset)], ttl, at);
-            while let Ok(outcome) = renew(renewed_at).await
-                && outcome.are_all_renewed
-            {
-                renewed_at = outcome.sent_at;
-            }
-        } else {
-            sleep(ttl / WAITER_HEARTBEATS_PER_TTL).await;
-        }
-        let write = heartbeat.clone().only_if(Condition::Offset(offset));
-        match keys.write(&[write]).await {
-            Ok(stored) => offset = stored,
-            // A write with an unknown result may have been stored.
-            Err(KeyError::ConditionFailed(failed)) => offset = failed.actual.unwrap_or(offset),
-            Err(_) => {}
-        }
-    }
-}
-
 /// Removes the keys of a contender that has given up. They expire if this fails.
 async fn delete_contender_keys(keys: LockKeys, id: String) -> Result<(), KeyError> {
     let _edit_permit = keys
         .registry
         .acquire_queue_edit_permit(&keys.queue_key)
         .await;
+    let own_key = keys.waiter_key(&id);
     let mut conflicts = 0;
     loop {
-        let state = keys.read_lock_state().await?;
+        let (state, (found, _)) = tokio::try_join!(keys.read_lock_state(), keys.get(&own_key))?;
         if let Some(token) = state.token_for_claim(&id) {
             return keys.release(token).await;
         }
-        if state.has_foreign_queue() {
-            let heartbeat = Write::delete(keys.waiter_key(&id));
-            return keys.write(&[heartbeat]).await.map(drop);
-        }
-        if state.queue_position(&id).is_none() {
+        let mut writes = Vec::from_iter(delete_waiter_write(&own_key, &found));
+        if state.queue_position(&id).is_some() {
+            writes.push(keys.dequeue_write(&state, &id));
+        } else if writes.is_empty() || found.entry.is_none() {
             return Ok(());
         }
-        match keys.write(&keys.dequeue_writes(&state, &id)).await {
+        match keys.write(&writes).await {
             Err(KeyError::ConditionFailed(_)) => back_off(&mut conflicts).await,
             result => return result.map(drop),
         }

@@ -1,120 +1,122 @@
 //! Recognizes keys that have the names of a lock's keys, but hold an application's data, so that no
-//! lock overwrites or deletes them.
+//! lock overwrites or deletes them. In doubt, a key is the application's.
 //!
-//! A claim writes `NAME/lock` and a valid `NAME/heartbeat` at consecutive offsets. A lock whose
-//! heartbeat was deleted later must still pass to the next owner. So only the log can tell it from
-//! a key that was never a lock. After a compaction, the heartbeat's tombstone is the evidence.
-//!
-//! The key of a waiter has a random name that the lock has chosen, so it is never foreign. A claim
-//! deletes it without a condition, which would keep failing on a link whose commits take longer
-//! than the interval of the waiter's heartbeats.
+//! Heartbeats and queues have ids that mark them. `NAME/lock` can have any value, and belongs to a
+//! lock if a heartbeat was written after it. A lock whose heartbeat was deleted must still pass to
+//! the next owner, so a heartbeat that only the log has counts too.
 
-use super::keys::{LockKeys, LockState, heartbeat_ttl, is_heartbeat_of_claim};
+use super::keys::{LockKeys, LockState, is_heartbeat};
 use crate::cursor::LogCursor;
+use crate::entries::Condition;
 use crate::key_error::KeyError;
+use bytes::Bytes;
 use quorate_types::Offset;
 use std::future::poll_fn;
 
-/// Returns the message for a lock whose key with the given suffix holds other data.
-macro_rules! foreign_key_message {
-    ($suffix:literal) => {
-        concat!(
-            "the lock's name followed by ",
-            $suffix,
-            " is a key with other data, which the lock would overwrite. Choose another name, or \
-             delete that key"
-        )
-    };
-}
-
-const FOREIGN_OWNER_MESSAGE: &str = foreign_key_message!("/lock");
-const FOREIGN_HEARTBEAT_MESSAGE: &str = foreign_key_message!("/heartbeat");
-const FOREIGN_QUEUE_MESSAGE: &str = foreign_key_message!("/.waiters");
-
-pub(super) const FOREIGN_HEARTBEAT_ERROR: KeyError = KeyError::Invalid(FOREIGN_HEARTBEAT_MESSAGE);
-
-pub(super) fn is_foreign_keys_error(error: &KeyError) -> bool {
-    matches!(
-        error,
-        KeyError::Invalid(
-            FOREIGN_OWNER_MESSAGE | FOREIGN_HEARTBEAT_MESSAGE | FOREIGN_QUEUE_MESSAGE
-        )
-    )
+fn foreign_key_error(key: &Bytes) -> KeyError {
+    KeyError::LockConflict {
+        key: key.clone(),
+        message: format!(
+            "{:?} is a key with other data, which the lock would overwrite. Choose another name \
+             for the lock, or delete that key",
+            String::from_utf8_lossy(key)
+        ),
+    }
 }
 
 impl LockKeys {
-    /// Fails with the name of the key if `state` has one that no contender has written.
+    /// Fails if `state` has a key that no contender has written.
     pub(super) async fn refuse_foreign_keys(&self, state: &LockState) -> Result<(), KeyError> {
-        let message = if state.has_foreign_queue() {
-            FOREIGN_QUEUE_MESSAGE
-        } else if !self.has_foreign_owner(state).await? {
-            return Ok(());
-        } else if state.heartbeat_lookup.entry.is_some() && state.owners_heartbeat().is_none() {
-            FOREIGN_HEARTBEAT_MESSAGE
+        let foreign_key = if state.has_foreign_queue() {
+            Some(&self.queue_key)
         } else {
-            FOREIGN_OWNER_MESSAGE
+            self.find_foreign_claim_key(state).await?
         };
-        Err(KeyError::Invalid(message))
+        foreign_key.map_or(Ok(()), |key| Err(foreign_key_error(key)))
     }
 
-    /// Returns whether the owner or the heartbeat in `state` was not written by a contender.
-    pub(super) async fn has_foreign_owner(&self, state: &LockState) -> Result<bool, KeyError> {
-        if let Some(heartbeat) = &state.heartbeat_lookup.entry {
-            let later_owner = state
-                .fencing_token()
-                .filter(|token| heartbeat.offset < *token);
-            // The heartbeat may have been read just before a claim.
-            if let Some(token) = later_owner {
-                let (newest, _) = self.get(&self.heartbeat_key).await?;
-                return Ok(newest.entry.is_some_and(|entry| entry.offset < token));
-            }
-            if state.owners_heartbeat().is_none() {
-                return Ok(true);
-            }
-            // A heartbeat that a contender has recreated names no claim, so it proves nothing.
-            if is_heartbeat_of_claim(&heartbeat.value) {
-                return Ok(false);
-            }
+    /// Reads the key of a heartbeat, and returns the condition that it is unchanged. Fails if it
+    /// has other data.
+    pub(super) async fn unchanged_heartbeat(&self, key: &Bytes) -> Result<Condition, KeyError> {
+        let (found, _) = self.get(key).await?;
+        match &found.entry {
+            Some(entry) if !is_heartbeat(&entry.value) => Err(foreign_key_error(key)),
+            _ => Ok(found.unchanged()),
+        }
+    }
+
+    /// Returns the key of the owner or of the heartbeat in `state`, if no contender has written it.
+    pub(super) async fn find_foreign_claim_key(
+        &self,
+        state: &LockState,
+    ) -> Result<Option<&Bytes>, KeyError> {
+        let heartbeat = state.heartbeat_lookup.entry.as_ref();
+        if heartbeat.is_some_and(|entry| !is_heartbeat(&entry.value)) {
+            return Ok(Some(&self.heartbeat_key));
         }
         let Some(token) = state.fencing_token() else {
-            return Ok(false);
+            return Ok(None);
         };
-        let heartbeat_offset = token + 1;
-        if state.lock_lookup.end <= heartbeat_offset {
-            return Ok(true);
-        }
-        let log_end = state.lock_lookup.end;
-        match self.has_had_heartbeat(heartbeat_offset, log_end).await {
-            Err(KeyError::ListAgain(_)) => Ok(false),
-            result => result.map(|has_had| !has_had),
-        }
+        let is_foreign = match heartbeat {
+            Some(entry) if entry.offset > token => false,
+            // The heartbeat may have been read just before a claim.
+            Some(_) => {
+                let (newest, _) = self.get(&self.heartbeat_key).await?;
+                newest.entry.is_some_and(|entry| entry.offset < token)
+            }
+            None => match self
+                .find_heartbeat_in_log(token, state.lock_lookup.end)
+                .await?
+            {
+                LoggedHeartbeat::Found => false,
+                LoggedHeartbeat::Absent => true,
+                // The lock may have been released since it was read.
+                LoggedHeartbeat::MaybeRemoved => {
+                    self.get(&self.lock_key).await?.0.entry == state.lock_lookup.entry
+                }
+            },
+        };
+        Ok(is_foreign.then_some(&self.lock_key))
     }
 
-    /// Returns whether the log has a claim's heartbeat at `offset`, or a later heartbeat or
-    /// tombstone that may have replaced one in a compaction.
-    async fn has_had_heartbeat(&self, offset: Offset, log_end: Offset) -> Result<bool, KeyError> {
-        let mut cursor = LogCursor::for_key_prefix(&self.heartbeat_key, offset, log_end);
-        let mut search_end = offset + 1;
+    /// Looks for the heartbeat that a claim writes after its owner at `token`. If a compaction may
+    /// have removed that one, it looks for a later one, up to `end`.
+    pub(super) async fn find_heartbeat_in_log(
+        &self,
+        token: Offset,
+        end: Offset,
+    ) -> Result<LoggedHeartbeat, KeyError> {
+        let offset = token + 1;
+        let mut cursor = LogCursor::for_key_prefix(&self.heartbeat_key, offset, Offset(i64::MAX));
+        let mut search_end = end.min(offset + 1);
+        let mut outcome = LoggedHeartbeat::Absent;
         // A cursor does not pass the control records at the end of the log.
         while cursor.position() < search_end.min(cursor.last_data_end) {
             cursor.next_fetch.filter.wanted_end = search_end;
-            poll_fn(|cx| cursor.poll_fetch(cx, &self.registry.connector)).await?;
+            match poll_fn(|cx| cursor.poll_fetch(cx, &self.registry.connector)).await {
+                Err(KeyError::ListAgain(_)) => return Ok(LoggedHeartbeat::MaybeRemoved),
+                result => result?,
+            }
             if cursor.compacted_end.is_some_and(|end| offset < end) {
-                search_end = log_end;
+                (search_end, outcome) = (end, LoggedHeartbeat::MaybeRemoved);
             }
             let found = cursor.decode(|record| {
-                let is_evidence = match record.value {
-                    Some(value) if record.offset == offset => is_heartbeat_of_claim(value),
-                    Some(value) => heartbeat_ttl(value).is_some(),
-                    None => record.offset > offset,
-                };
                 let has_key = record.key == Some(&self.heartbeat_key);
-                (has_key && is_evidence && record.offset < search_end).then_some(())
+                (has_key && record.offset < search_end && is_heartbeat(record.value?)).then_some(())
             })?;
             if !found.is_empty() {
-                return Ok(true);
+                return Ok(LoggedHeartbeat::Found);
             }
         }
-        Ok(false)
+        Ok(outcome)
     }
+}
+
+/// What the log shows of an owner's heartbeats.
+#[derive(PartialEq, Eq)]
+pub(super) enum LoggedHeartbeat {
+    Found,
+    Absent,
+    /// The log has none, but has lost records to a compaction or a restore.
+    MaybeRemoved,
 }

@@ -7,7 +7,6 @@
 //! has deleted its heartbeat.
 
 use super::cleanup::{CleanupDuty, Phase};
-use super::foreign_keys::is_foreign_keys_error;
 use super::keys::{Heartbeat, LockKeys, LockRequest};
 use super::renewer::RENEWALS_PER_TTL;
 use crate::clock::BootInstant;
@@ -235,6 +234,7 @@ impl HeartbeatSender {
 fn is_lock_lost_error(error: &KeyError) -> bool {
     match error {
         KeyError::Failed(cause) => cause.is_wrong_cluster() && !cause.is_retriable(),
-        other => matches!(other, KeyError::ConditionFailed(_)) || is_foreign_keys_error(other),
+        KeyError::ConditionFailed(_) | KeyError::LockConflict { .. } => true,
+        _ => false,
     }
 }

@@ -34,7 +34,7 @@ pub(crate) const HEARTBEAT_SUFFIX: &[u8] = b"/heartbeat";
 pub(crate) const QUEUE_SUFFIX: &[u8] = b"/.waiters";
 
 /// The id in a heartbeat that a contender writes for an owner whose own is gone.
-pub(super) const UNKNOWN_CLAIM_ID: &str = "unknown";
+pub(super) const UNKNOWN_CLAIM_ID: &str = "0000000000000000";
 
 const EXPIRING_SUFFIX: &str = " expiring";
 
@@ -63,8 +63,7 @@ impl<'a> Heartbeat<'a> {
         let expiring_id = rest.strip_suffix(EXPIRING_SUFFIX);
         let claim_id = expiring_id.unwrap_or(rest);
         // An application's value such as `200 OK` is no heartbeat.
-        let has_id = is_claim_id(claim_id) || claim_id == UNKNOWN_CLAIM_ID;
-        (has_id && TTL_RANGE.contains(&ttl)).then_some(Self {
+        (is_claim_id(claim_id) && TTL_RANGE.contains(&ttl)).then_some(Self {
             ttl,
             claim_id,
             is_expiring: expiring_id.is_some(),
@@ -125,9 +124,8 @@ pub(crate) fn parse_queue(value: &[u8]) -> Option<impl Iterator<Item = &str>> {
     ids.clone().all(is_claim_id).then_some(ids)
 }
 
-/// Returns whether a claim has written this value of a heartbeat, beyond doubt.
-pub(crate) fn is_heartbeat_of_claim(value: &[u8]) -> bool {
-    Heartbeat::parse(value).is_some_and(|heartbeat| is_claim_id(heartbeat.claim_id))
+pub(crate) fn is_heartbeat(value: &[u8]) -> bool {
+    Heartbeat::parse(value).is_some()
 }
 
 /// The keys of a lock as a client has read them, not necessarily at the same moment.
@@ -196,8 +194,8 @@ impl LockKeys {
         self.registry.cleanup.new_duty(name)
     }
 
-    pub(super) fn waiter_key(&self, id: &str) -> Vec<u8> {
-        [&self.queue_key[..], b"/", id.as_bytes()].concat()
+    pub(super) fn waiter_key(&self, id: &str) -> Bytes {
+        [&self.queue_key[..], b"/", id.as_bytes()].concat().into()
     }
 
     pub(super) fn fencing_condition(&self, token: Offset) -> Condition {
@@ -257,34 +255,18 @@ impl LockKeys {
             .await
     }
 
-    /// Returns the writes that add a waiter to the queue of `state`, beginning with its heartbeat.
-    pub(super) fn enqueue_writes(&self, state: &LockState, waiter: &Heartbeat) -> [Write; 2] {
-        let ids = state.waiters().chain([waiter.claim_id]).collect();
-        [
-            waiter.to_write(&self.waiter_key(waiter.claim_id)),
-            self.replace_queue_write(state, ids),
-        ]
+    /// Returns the write that adds the waiter `id` to the queue of `state`.
+    pub(super) fn enqueue_write(&self, state: &LockState, id: &str) -> Write {
+        self.replace_queue_write(state, &Vec::from_iter(state.waiters().chain([id])))
     }
 
-    /// Returns the writes that remove a waiter from the queue of `state`, beginning with its
-    /// heartbeat.
-    pub(super) fn dequeue_writes(&self, state: &LockState, id: &str) -> [Write; 2] {
-        let ids = state.waiters().filter(|waiter| *waiter != id).collect();
-        [
-            Write::delete(self.waiter_key(id)),
-            self.replace_queue_write(state, ids),
-        ]
+    /// Returns the write that removes the waiter `id` from the queue of `state`.
+    pub(super) fn dequeue_write(&self, state: &LockState, id: &str) -> Write {
+        let ids = Vec::from_iter(state.waiters().filter(|waiter| *waiter != id));
+        self.replace_queue_write(state, &ids)
     }
 
-    /// Returns the writes that remove the first `count` waiters from the queue of `state`.
-    pub(super) fn dequeue_front_writes(&self, state: &LockState, count: usize) -> Vec<Write> {
-        let delete = |id| Write::delete(self.waiter_key(id));
-        let mut writes = Vec::from_iter(state.waiters().take(count).map(delete));
-        writes.push(self.replace_queue_write(state, state.waiters().skip(count).collect()));
-        writes
-    }
-
-    fn replace_queue_write(&self, state: &LockState, ids: Vec<&str>) -> Write {
+    pub(super) fn replace_queue_write(&self, state: &LockState, ids: &[&str]) -> Write {
         let write = if ids.is_empty() {
             Write::delete(&self.queue_key)
         } else {

@@ -5,7 +5,6 @@
 //! has acquired it, and ends when its owner stops asking.
 
 use super::contender::Contender;
-use super::foreign_keys::is_foreign_keys_error;
 use super::heartbeats::Claim;
 use super::keys::{Heartbeat, LOCK_SUFFIX, LockKeys, LockRequest, TTL_RANGE};
 use super::{INVALID_TTL_ERROR, Locks};
@@ -194,8 +193,7 @@ impl Locks {
                 is_expiring: false,
             };
             match keys.write_heartbeat(&heartbeat, lease.token, None).await {
-                Err(KeyError::ConditionFailed(_)) => false,
-                Err(error) if is_foreign_keys_error(&error) => false,
+                Err(KeyError::ConditionFailed(_) | KeyError::LockConflict { .. }) => false,
                 result => result.map(|_| true)?,
             }
         };

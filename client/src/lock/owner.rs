@@ -108,7 +108,7 @@ impl OwnerReader {
         let keys = &self.keys;
         let mut state = keys.read_lock_state().await?;
         let wait = keys.check_owner_heartbeat(&state, *TTL_RANGE.end()).await?;
-        let is_foreign = keys.has_foreign_owner(&state).await?;
+        let is_foreign = keys.find_foreign_claim_key(&state).await?.is_some();
         // Without a value to compare with, the next heartbeat of an expired owner ends the wait.
         let has_expired = state.heartbeat_lookup.entry.take().is_some() && wait.is_none();
         let wait = wait.unwrap_or(KeyChangeWait::new(

@@ -1,7 +1,6 @@
 //! The writes with which an owner keeps and releases its lock. Each is conditional on the previous
 //! heartbeat, so none replaces an application's data.
 
-use super::foreign_keys::{FOREIGN_HEARTBEAT_ERROR, is_foreign_keys_error};
 use super::keys::{Heartbeat, LockKeys};
 use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
@@ -31,7 +30,7 @@ impl LockKeys {
         let lock = Write::delete(&self.lock_key).only_if(Condition::Offset(token));
         let heartbeat = Write::delete(&self.heartbeat_key);
         let result = match self.replace_heartbeat(None, Some(&lock), heartbeat).await {
-            Err(error) if is_foreign_keys_error(&error) => self.write(&[lock]).await,
+            Err(KeyError::LockConflict { .. }) => self.write(&[lock]).await,
             result => result,
         };
         match result {
@@ -51,13 +50,7 @@ impl LockKeys {
         loop {
             let unchanged = match previous.take() {
                 Some(offset) => Condition::Offset(offset),
-                None => {
-                    let (found, _) = self.get(&self.heartbeat_key).await?;
-                    if (found.entry.iter()).any(|it| Heartbeat::parse(&it.value).is_none()) {
-                        return Err(FOREIGN_HEARTBEAT_ERROR);
-                    }
-                    found.unchanged()
-                }
+                None => self.unchanged_heartbeat(&self.heartbeat_key).await?,
             };
             let mut writes = Vec::from_iter(lock_write.cloned());
             writes.push(heartbeat_write.clone().only_if(unchanged));

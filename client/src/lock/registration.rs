@@ -128,7 +128,7 @@ pub(crate) async fn remove_if_expired(locks: &Locks, name: &[u8]) -> Result<(), 
     let keys = &LockKeys::new(&locks.registry, name);
     let state = keys.read_lock_state().await?;
     // Without a heartbeat in the format of locks, the keys belong to the application.
-    if state.owners_heartbeat().is_none() || keys.has_foreign_owner(&state).await? {
+    if state.owners_heartbeat().is_none() || keys.find_foreign_claim_key(&state).await?.is_some() {
         return Ok(());
     }
     let wait = keys.check_owner_heartbeat(&state, *TTL_RANGE.end());

@@ -6,7 +6,7 @@ use crate::preconditions::Preconditions;
 use crate::problem::{Code, Problem};
 use crate::request::Request;
 use crate::response::{OffsetText, Response, insert_etag, insert_header, new_response, to_millis};
-use crate::writes::{WriteHeaders, refuse_puts_to_locks, stored_response};
+use crate::writes::{WriteHeaders, stored_response};
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderName;
@@ -53,7 +53,6 @@ pub(crate) async fn put(mut request: Request, key: Bytes) -> Result<Response, Pr
     if let Some(ttl) = ttl {
         write = write.with_ttl(ttl);
     }
-    refuse_puts_to_locks(request.client(), std::slice::from_ref(&write)).await?;
     let offset = store(&request, &key, write).await?;
     let mut response = stored_response(offset);
     insert_etag(&mut response, offset);

@@ -16,6 +16,7 @@ mod browsers;
 mod budget;
 mod callers;
 pub mod json_bytes;
+pub mod json_null;
 mod keys;
 mod leases;
 mod listener;

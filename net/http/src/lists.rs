@@ -31,15 +31,19 @@ struct EntryJson<'a> {
     offset: OffsetText,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_ms: Option<u64>,
+    /// Marks a lock's key for `quorate import`, which could not recognize it otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    lock: bool,
 }
 
 impl<'a> EntryJson<'a> {
-    fn new(entry: &'a Entry, has_value: bool) -> Self {
+    fn new(entry: &'a Entry, has_value: bool, locks: &[&[u8]]) -> Self {
         Self {
             key: Text::key(&entry.key),
             value: has_value.then(|| Text::named("value", Some(&entry.value))),
             offset: OffsetText(entry.offset),
             ttl_ms: entry.ttl.map(to_millis),
+            lock: locks.contains(&&*entry.key),
         }
     }
 }
@@ -76,6 +80,16 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         .list_with_position(&prefix, &options)
         .await?;
 
+    let locks = match is_keys_only {
+        true => Vec::new(),
+        false => {
+            (request
+                .client()
+                .find_locks_without_heartbeat(&listing.entries))
+            .await?
+        }
+    };
+
     let position = page.map_or(position, |page| page.position);
     let last = listing.entries.last().filter(|_| listing.has_more);
     let next_page = last.map(|last| NextPage {
@@ -85,7 +99,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let entries = listing.entries.iter();
     let page = Page {
         entries: entries
-            .map(|entry| EntryJson::new(entry, !is_keys_only))
+            .map(|entry| EntryJson::new(entry, !is_keys_only, &locks))
             .collect(),
         position: WatchPosition(position).encode(),
         next_page: next_page.map(|next| next.encode()),

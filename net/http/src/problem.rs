@@ -154,7 +154,7 @@ impl From<KeyError> for Problem {
             KeyError::ConditionFailed(failed) => {
                 Self::new(Code::ConditionFailed, &error).with(ConditionMembers::new(failed))
             }
-            KeyError::Invalid(_) => Self::invalid(error),
+            KeyError::Invalid(_) | KeyError::LockConflict { .. } => Self::invalid(error),
             KeyError::ListAgain(offset) => Self::new(
                 Code::Gone,
                 format!(

@@ -1,6 +1,7 @@
 //! Atomic writes and renewals of several keys, and the headers that any write can have.
 
 use crate::json_bytes::decode_bytes;
+use crate::json_null::not_null;
 use crate::misspelt_headers::refuse_misspelt_headers;
 use crate::preconditions::Preconditions;
 use crate::problem::{Code, Problem};
@@ -74,7 +75,7 @@ impl<'a> WriteHeaders<'a> {
             first.prepend_condition(&fence);
         }
         let Some(key) = self.idempotency_key else {
-            return client.write(&writes).await;
+            return client.write_unless_key_of_lock(&writes).await;
         };
         // The same key with other content is another write.
         let content = [key.as_bytes(), &Write::encode_content(&writes)].concat();
@@ -96,16 +97,6 @@ impl<'a> WriteHeaders<'a> {
         }
         error.into()
     }
-}
-
-/// Refuses a put that would break a lock.
-pub(crate) async fn refuse_puts_to_locks(client: &Client, writes: &[Write]) -> Result<(), Problem> {
-    for key in writes.iter().map(Write::key_of_put) {
-        if let Some(conflict) = client.find_conflict_with_lock(key).await? {
-            return Err(Problem::invalid(conflict));
-        }
-    }
-    Ok(())
 }
 
 pub(crate) fn stored_response(offset: Offset) -> Response {
@@ -155,8 +146,7 @@ struct WriteBody {
     writes: Vec<WriteItem>,
 }
 
-/// One put or delete. A condition or a TTL cannot be `null`, because a caller that has failed to
-/// find its value would otherwise write without it.
+/// One put or delete.
 #[derive(Deserialize)]
 #[serde(
     deny_unknown_fields,
@@ -179,18 +169,6 @@ struct WriteItem {
     if_other: Vec<KeyAtOffset>,
     #[serde(default, deserialize_with = "not_null")]
     if_end: Option<String>,
-}
-
-fn not_null<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
-where
-    D: serde::Deserializer<'de>,
-    T: Deserialize<'de>,
-{
-    let text = "a condition or ttl_ms is null. Give it a value, or leave the member out";
-    let value = Option::deserialize(deserializer)?;
-    value
-        .map(Some)
-        .ok_or_else(|| serde::de::Error::custom(text))
 }
 
 impl WriteItem {
@@ -232,7 +210,6 @@ pub(crate) async fn write(mut request: Request) -> Result<Response, Problem> {
     let writes = body.writes.into_iter().map(WriteItem::into_write);
     let writes = writes.collect::<Result<Vec<_>, _>>()?;
     let headers = WriteHeaders::parse_without_preconditions(&request)?;
-    refuse_puts_to_locks(request.client(), &writes).await?;
     let result = headers.store(request.client(), writes).await;
     result
         .map(stored_response)

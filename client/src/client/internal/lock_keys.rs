@@ -1,16 +1,19 @@
-//! Recognizes the keys of locks, which a copy of an application's keys must leave out, and which a
-//! put by hand must not replace.
+//! Recognizes the keys of locks, which a copy of an application's keys must leave out.
 
 use crate::lock::{
-    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_claim_id, is_heartbeat_of_claim, parse_queue,
+    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_claim_id, is_heartbeat, parse_queue,
 };
-use crate::{Client, Entry, ErrorCode, KeyError, Offset, Write};
+use crate::{Client, Entry, ErrorCode, KeyError, Offset};
+
+/// The most owners without a heartbeat that one list looks up in the log. A list with more of them
+/// shows how an application names its keys, and would take a Fetch for each.
+const LOG_LOOKUPS_MAX: usize = 64;
 
 /// The value of a key, and its offset if that is known.
 pub type ListedValue<'a> = (&'a [u8], Option<Offset>);
 
-/// Returns the name of the lock, if `key` is the heartbeat of one of its waiters.
-fn lock_of_waiter(key: &[u8]) -> Option<&[u8]> {
+/// Returns the name of the lock, if `key` has the name of one of its waiters.
+pub(super) fn lock_of_waiter(key: &[u8]) -> Option<&[u8]> {
     let mut parts = key.rsplitn(2, |byte| *byte == b'/');
     let (id, queue_key) = (parts.next()?, parts.next()?);
     let name = queue_key.strip_suffix(QUEUE_SUFFIX)?;
@@ -34,33 +37,36 @@ pub fn belongs_to_lock<'a>(
     if key.ends_with(QUEUE_SUFFIX) {
         return parse_queue(value).is_some();
     }
-    if key.ends_with(HEARTBEAT_SUFFIX) {
-        return is_heartbeat_of_claim(value);
+    if key.ends_with(HEARTBEAT_SUFFIX) || lock_of_waiter(key).is_some() {
+        return is_heartbeat(value);
     }
-    let Some(heartbeat_key) = heartbeat_key_of_owner(key) else {
-        return lock_of_waiter(key).is_some();
-    };
-    value_of(&heartbeat_key).is_some_and(|(heartbeat, heartbeat_offset)| {
+    let heartbeat = heartbeat_key_of_owner(key).and_then(|key| value_of(&key));
+    heartbeat.is_some_and(|(heartbeat, heartbeat_offset)| {
         // A claim writes the owner before its heartbeat, so a later value is an application's.
         let is_later = (offset.zip(heartbeat_offset)).is_some_and(|(own, other)| own > other);
-        is_heartbeat_of_claim(heartbeat) && !is_later
+        is_heartbeat(heartbeat) && !is_later
     })
 }
 
-fn quote(key: &[u8]) -> String {
-    format!("{:?}", String::from_utf8_lossy(key))
-}
-
-impl Write {
-    /// Returns the key, unless this is a delete.
-    #[must_use]
-    pub fn key_of_put(&self) -> Option<&[u8]> {
-        self.value.is_some().then_some(&self.key)
+/// Turns the refusal of a read, by an ACL or because the quorum has no keys, into the result for a
+/// key that no lock uses.
+pub(super) fn default_if_unreadable<T: Default>(read: Result<T, KeyError>) -> Result<T, KeyError> {
+    match read {
+        Err(KeyError::Failed(cause))
+            if matches!(
+                cause.error_code(),
+                Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::POLICY_VIOLATION)
+            ) =>
+        {
+            Ok(T::default())
+        }
+        read => read,
     }
 }
 
 impl Client {
-    /// Works like [`belongs_to_lock`], for an entry of this quorum.
+    /// Works like [`belongs_to_lock`], for an entry of this quorum. It also recognizes an owner
+    /// whose heartbeat was deleted, until a compaction removes that from the log.
     ///
     /// # Errors
     /// See [`Self::get`].
@@ -69,6 +75,11 @@ impl Client {
             Some(key) => self.get(key).await?.entry,
             None => None,
         };
+        if let Some(name) = entry.key.strip_suffix(LOCK_SUFFIX)
+            && heartbeat.is_none()
+        {
+            return self.locks.is_claim_in_log(name, entry.offset).await;
+        }
         let known = || heartbeat.iter().chain([entry]);
         let value_of = |key: &[u8]| {
             let found = known().find(|it| it.key == key)?;
@@ -77,8 +88,8 @@ impl Client {
         Ok(belongs_to_lock(&entry.key, value_of))
     }
 
-    /// Returns the keys of locks among the sorted `entries` that [`belongs_to_lock`] cannot
-    /// recognize, because their heartbeats precede the first entry.
+    /// Returns the owners of locks among the sorted `entries` that [`belongs_to_lock`] cannot
+    /// recognize, because their heartbeats precede the first entry or have been deleted.
     ///
     /// # Errors
     /// See [`Self::get`].
@@ -86,71 +97,26 @@ impl Client {
         &self,
         entries: &'a [Entry],
     ) -> Result<Vec<&'a [u8]>, KeyError> {
-        let mut keys = Vec::new();
+        let (mut candidates, mut without_heartbeat) = (Vec::new(), Vec::new());
         for entry in entries {
-            if let Some(name) = entry.key.strip_suffix(LOCK_SUFFIX)
-                && *[name, HEARTBEAT_SUFFIX].concat() < *entries[0].key
-                && self.can_see_lock(name).await?
-            {
+            let Some(key) = heartbeat_key_of_owner(&entry.key) else {
+                continue;
+            };
+            match entries.binary_search_by(|other| other.key[..].cmp(&key)) {
+                Ok(_) => {}
+                Err(0) => candidates.push(entry),
+                Err(_) => without_heartbeat.push(entry),
+            }
+        }
+        if without_heartbeat.len() <= LOG_LOOKUPS_MAX {
+            candidates.extend(without_heartbeat);
+        }
+        let mut keys = Vec::new();
+        for entry in candidates {
+            if default_if_unreadable(Box::pin(self.is_key_of_lock(entry)).await)? {
                 keys.push(&*entry.key);
             }
         }
         Ok(keys)
-    }
-
-    /// Returns whether the lock `name` has a claim that no other data has replaced, and the caller
-    /// may read its keys.
-    async fn can_see_lock(&self, name: &[u8]) -> Result<bool, KeyError> {
-        let has_claim = async {
-            let heartbeat = self.get([name, HEARTBEAT_SUFFIX].concat()).await?.entry;
-            let Some(heartbeat) = heartbeat.filter(|it| is_heartbeat_of_claim(&it.value)) else {
-                return Ok(false);
-            };
-            match self.get([name, LOCK_SUFFIX].concat()).await?.entry {
-                // The lock may have changed hands between the two reads.
-                Some(owner) if owner.offset > heartbeat.offset => self.is_key_of_lock(&owner).await,
-                _ => Ok(true),
-            }
-        };
-        match Box::pin(has_claim).await {
-            Err(KeyError::Failed(cause))
-                if cause.error_code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) =>
-            {
-                Ok(false)
-            }
-            result => result,
-        }
-    }
-
-    /// Explains why the first of `keys` that belongs to an existing lock must not be written. It
-    /// reads only for keys with such a name, and a caller who may not read them passes.
-    ///
-    /// # Errors
-    /// See [`Self::get`].
-    pub async fn find_conflict_with_lock<'a>(
-        &self,
-        keys: impl IntoIterator<Item = &'a [u8]>,
-    ) -> Result<Option<String>, KeyError> {
-        for key in keys {
-            let suffixes = [LOCK_SUFFIX, HEARTBEAT_SUFFIX, QUEUE_SUFFIX];
-            let (name, remedy) = match suffixes.iter().find_map(|it| key.strip_suffix(*it)) {
-                Some(name) if self.can_see_lock(name).await? => {
-                    let [owner, heartbeat] =
-                        [LOCK_SUFFIX, HEARTBEAT_SUFFIX].map(|it| quote(&[name, it].concat()));
-                    let remedy = format!(
-                        ". If the lock is no longer in use, first delete {owner} and {heartbeat}"
-                    );
-                    (name, remedy)
-                }
-                None if let Some(name) = lock_of_waiter(key) => (name, String::new()),
-                _ => continue,
-            };
-            let [key, name] = [key, name].map(quote);
-            return Ok(Some(format!(
-                "nothing was stored, because {key} is a key of the lock or registration {name}, \
-                 which a put would break. Choose another key{remedy}"
-            )));
-        }
-        Ok(None)
     }
 }

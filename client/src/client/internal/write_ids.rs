@@ -72,8 +72,9 @@ impl Write {
 }
 
 impl Client {
-    /// Stores `writes` like [`Self::write`]. Also succeeds if an earlier call with the same `id`
-    /// has stored them, as long as their first conditional key has not been written since.
+    /// Stores `writes` like [`Self::write_unless_key_of_lock`]. Also succeeds if an earlier call
+    /// with the same `id` has stored them, as long as their first conditional key has not been
+    /// written since.
     ///
     /// # Errors
     /// Fails unless a condition of `writes` rules out that they are stored twice. The outcome is
@@ -92,7 +93,7 @@ impl Client {
                 (write.conditions).push((WRITE_ID_HEADER, format!("{id}:{index}").into_bytes()));
             }
         }
-        match self.write(&writes).await {
+        match self.write_unless_key_of_lock(&writes).await {
             Err(refusal @ KeyError::ConditionFailed(_)) => {
                 match self.find_stored_write(&witness, id).await {
                     Ok(offset) => offset.ok_or(refusal),

@@ -12,7 +12,7 @@ use super::connect::{client_options, connect, run_client_command};
 use super::error::{CliError, Failure};
 use super::output::{escape_control_chars, ignore_broken_pipe};
 use super::shell_word;
-use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError};
+use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError, Write};
 use quorate_raft::Offset;
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
@@ -159,11 +159,14 @@ async fn copy_keys(
             }
             Some(current) => current.unchanged(),
         };
-        if (target.find_conflict_with_lock([&*entry.key]).await?).is_some() {
-            print_note(&entry.key, "is a key of a lock here, so it is not copied")?;
-            continue;
+        let put = Write::put(&entry.key, "");
+        match target.refuse_puts_to_locks(&[put]).await {
+            Ok(()) => copies.push(KeyCopy { entry, condition }),
+            Err(KeyError::LockConflict { .. }) => {
+                print_note(&entry.key, "is a key of a lock here, so it is not copied")?;
+            }
+            Err(error) => return Err(error.into()),
         }
-        copies.push(KeyCopy { entry, condition });
     }
     for created in present.values().filter(|entry| is_wrong_put(entry)) {
         let mut note = "stays, because the source lacks it".to_owned();

@@ -13,6 +13,7 @@ use quorate_client::internal::belongs_to_lock;
 use quorate_client::{Client, KeyError, Offset, Write};
 use quorate_format::TTL_RANGE_MS;
 use quorate_http::json_bytes::decode_bytes;
+use quorate_http::json_null::not_null;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -43,6 +44,7 @@ struct EntryFields {
     key_hex: Option<String>,
     value: Option<String>,
     value_hex: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     ttl_ms: Option<u32>,
     #[serde(default)]
     lock: bool,
@@ -162,10 +164,8 @@ pub(super) fn run(args: &ImportArgs) -> Result<(), Failure> {
 
 /// Stores `entries` in their order, which keeps the pages of a list cheap.
 async fn write_entries(client: &Client, entries: &[&Entry], progress: bool) -> Result<(), Failure> {
-    let keys = entries.iter().map(|entry| &*entry.key);
-    if let Some(conflict) = client.find_conflict_with_lock(keys).await? {
-        return Err(Failure::Refused(conflict));
-    }
+    let empty_puts = Vec::from_iter(entries.iter().map(|entry| Write::put(&entry.key, "")));
+    client.refuse_puts_to_locks(&empty_puts).await?;
     let mut meter = Meter::new("imported", progress);
     let bytes_total: usize = entries.iter().map(|entry| entry.record_bytes()).sum();
     let (mut rest, mut bytes_done) = (entries, 0);
@@ -177,7 +177,8 @@ async fn write_entries(client: &Client, entries: &[&Entry], progress: bool) -> R
         };
         let (batch, later) = rest.split_at(rest.iter().take_while(fits).count().max(1));
         let writes = Vec::from_iter(batch.iter().map(|entry| entry.to_write()));
-        match (client.write(&writes).await, entries.len() - rest.len()) {
+        let result = client.write_unless_key_of_lock(&writes).await;
+        match (result, entries.len() - rest.len()) {
             (Ok(_), _) => {}
             (Err(error), 0) if !matches!(error, KeyError::Unknown(_)) => return Err(error.into()),
             (Err(error), stored) => {
@@ -227,6 +228,7 @@ mod tests {
             (br#"{"entries":[{"key_hex":"k","value":""}]}"#, "not hexa"),
             (br#"{"entries":[{"key":"k","ttl":1}]}"#, "field `ttl`"),
             (br#"{"entries":[{"key":"k","ttl_ms":1}]}"#, "100 ms"),
+            (br#"{"entries":[{"key":"k","ttl_ms":null}]}"#, "is null"),
             (&LIST.as_bytes()[..30], "line 1 column 30"),
         ] {
             let fault = parse(input).err().unwrap();

@@ -79,10 +79,7 @@ async fn execute(
                 Write::only_if,
             );
             let write = ttl.iter().copied().fold(write, Write::with_ttl);
-            if let Some(conflict) = client.find_conflict_with_lock([key.as_bytes()]).await? {
-                return Err(Failure::Refused(conflict));
-            }
-            printer.print_write_result(client.write(&[write]).await)
+            printer.print_write_result(client.write_unless_key_of_lock(&[write]).await)
         }
         KeyCommand::Delete {
             key, prefix: true, ..

@@ -3,6 +3,7 @@
 mod keys;
 mod leases;
 mod limits;
+mod lock_keys;
 mod readers;
 mod security;
 
