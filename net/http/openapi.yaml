@@ -529,10 +529,10 @@ components:
           type: string
           enum:
             [invalid, unauthenticated, forbidden, absent, no_such_endpoint, method_not_allowed, request_timeout, held, lease_lost,
-             gone, condition_failed, too_large, refused, too_many_requests, unavailable, outcome_unknown]
+             lock_conflict, gone, condition_failed, too_large, refused, too_many_requests, unavailable, outcome_unknown]
         detail: { type: string }
         write: { type: integer, description: The index of the write whose condition has failed. }
         condition: { type: string, enum: [if_offset, if_absent, if_other, if_end] }
-        key: { type: string, description: The key of the failed condition. }
+        key: { type: string, description: The key of the failed condition or of the conflict with a lock. }
         key_hex: { $ref: "#/components/schemas/Hex" }
         actual_offset: { type: [string, "null"], description: "The offset of that key, or null if it is absent." }

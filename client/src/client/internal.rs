@@ -22,6 +22,7 @@ pub use crate::lock::{GrantedLease, Lease, LeaseRequest};
 pub use crate::task::lock_ignoring_poison;
 pub use access::access_storage_request;
 pub use batch_stream::{BatchSource, BatchStream, BatchStreamError};
+pub use checked_puts::CheckedKeys;
 pub use history::{KeyHistory, PastChange};
 pub use lock_keys::{ListedValue, belongs_to_lock};
 pub use positions::{ReadPosition, ResumableReader};

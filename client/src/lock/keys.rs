@@ -34,7 +34,7 @@ pub(crate) const HEARTBEAT_SUFFIX: &[u8] = b"/heartbeat";
 pub(crate) const QUEUE_SUFFIX: &[u8] = b"/.waiters";
 
 /// The id in a heartbeat that a contender writes for an owner whose own is gone.
-pub(super) const UNKNOWN_CLAIM_ID: &str = "0000000000000000";
+pub(super) const UNKNOWN_CLAIM_ID: &str = "0000000000000000-0";
 
 const EXPIRING_SUFFIX: &str = " expiring";
 
@@ -106,15 +106,16 @@ pub(crate) fn heartbeat_ttl(value: &[u8]) -> Option<Duration> {
     Some(Heartbeat::parse(value)?.ttl)
 }
 
-/// Returns whether `text` is the id of a client's claim or of a lease. A stored heartbeat from
-/// before locks had a queue has only the client's part.
+/// Returns whether `text` is the id of a client's claim or of a lease, exactly as they write it.
 pub(crate) fn is_claim_id(text: &str) -> bool {
-    let is_hex = |digits: &str| u64::from_str_radix(digits, 16).is_ok();
-    let is_random_number = |digits: &str| digits.len() == 16 && is_hex(digits);
+    let is_hex = |digits: &str, lengths: RangeInclusive<usize>| {
+        lengths.contains(&digits.len())
+            && digits.bytes().all(|it| b"0123456789abcdef".contains(&it))
+    };
     match text.split_once('-') {
-        Some(("lease", number)) => is_random_number(number),
-        Some((client, number)) => is_random_number(client) && is_hex(number),
-        None => is_random_number(text),
+        Some(("lease", number)) => is_hex(number, 16..=16),
+        Some((client, number)) => is_hex(client, 16..=16) && is_hex(number, 1..=16),
+        None => false,
     }
 }
 

@@ -184,7 +184,9 @@ impl Locks {
             {
                 // A restore has lost the switch to expiry.
                 Err(error) if error.is_policy_violation() => false,
-                results => results?.iter().all(|result| result.is_renewed()),
+                Ok(results) if results.iter().all(|result| result.is_renewed()) => true,
+                Ok(_) => keys.revoke_token(lease.token).await.map(|()| false)?,
+                Err(error) => return Err(error),
             }
         } else {
             let heartbeat = Heartbeat {
@@ -193,7 +195,10 @@ impl Locks {
                 is_expiring: false,
             };
             match keys.write_heartbeat(&heartbeat, lease.token, None).await {
-                Err(KeyError::ConditionFailed(_) | KeyError::LockConflict { .. }) => false,
+                Err(KeyError::ConditionFailed(_)) => false,
+                Err(KeyError::LockConflict { .. }) => {
+                    keys.revoke_token(lease.token).await.map(|()| false)?
+                }
                 result => result.map(|_| true)?,
             }
         };

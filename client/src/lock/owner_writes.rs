@@ -27,16 +27,26 @@ impl LockKeys {
     }
 
     pub(super) async fn release(&self, token: Offset) -> Result<(), KeyError> {
-        let lock = Write::delete(&self.lock_key).only_if(Condition::Offset(token));
+        let lock = self.delete_owner_write(token);
         let heartbeat = Write::delete(&self.heartbeat_key);
-        let result = match self.replace_heartbeat(None, Some(&lock), heartbeat).await {
-            Err(KeyError::LockConflict { .. }) => self.write(&[lock]).await,
-            result => result,
-        };
-        match result {
+        match self.replace_heartbeat(None, Some(&lock), heartbeat).await {
+            Ok(_) | Err(KeyError::ConditionFailed(_)) => Ok(()),
+            Err(KeyError::LockConflict { .. }) => self.revoke_token(token).await,
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes the owner with `token` but not the heartbeat, so that no renewal and no fenced write
+    /// with that token succeeds any more.
+    pub(super) async fn revoke_token(&self, token: Offset) -> Result<(), KeyError> {
+        match self.write(&[self.delete_owner_write(token)]).await {
             Ok(_) | Err(KeyError::ConditionFailed(_)) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    fn delete_owner_write(&self, token: Offset) -> Write {
+        Write::delete(&self.lock_key).only_if(Condition::Offset(token))
     }
 
     /// Stores `lock_write` and `heartbeat_write` together, unless the heartbeat's key has other

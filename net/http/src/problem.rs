@@ -26,6 +26,7 @@ pub(crate) enum Code {
     RequestTimeout,
     Held,
     LeaseLost,
+    LockConflict,
     Gone,
     ConditionFailed,
     TooLarge,
@@ -44,7 +45,7 @@ impl Code {
             Self::Absent | Self::NoSuchEndpoint => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::RequestTimeout => StatusCode::REQUEST_TIMEOUT,
-            Self::Held | Self::LeaseLost => StatusCode::CONFLICT,
+            Self::Held | Self::LeaseLost | Self::LockConflict => StatusCode::CONFLICT,
             Self::Gone => StatusCode::GONE,
             Self::ConditionFailed => StatusCode::PRECONDITION_FAILED,
             Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
@@ -154,7 +155,10 @@ impl From<KeyError> for Problem {
             KeyError::ConditionFailed(failed) => {
                 Self::new(Code::ConditionFailed, &error).with(ConditionMembers::new(failed))
             }
-            KeyError::Invalid(_) | KeyError::LockConflict { .. } => Self::invalid(error),
+            KeyError::Invalid(_) => Self::invalid(error),
+            KeyError::LockConflict { key, .. } => {
+                Self::new(Code::LockConflict, &error).with(Text::key(key))
+            }
             KeyError::ListAgain(offset) => Self::new(
                 Code::Gone,
                 format!(

@@ -4,10 +4,12 @@ use crate::lock::{
     HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_claim_id, is_heartbeat, parse_queue,
 };
 use crate::{Client, Entry, ErrorCode, KeyError, Offset};
+use std::cmp::Reverse;
+use std::collections::HashSet;
 
-/// The most owners without a heartbeat that one list looks up in the log. A list with more of them
-/// shows how an application names its keys, and would take a Fetch for each.
-const LOG_LOOKUPS_MAX: usize = 64;
+/// The most owners without a heartbeat that one list looks up in the log. An application can have
+/// any number of keys with such a name, and each takes a Fetch.
+const LOG_LOOKUPS_MAX: usize = 256;
 
 /// The value of a key, and its offset if that is known.
 pub type ListedValue<'a> = (&'a [u8], Option<Offset>);
@@ -48,8 +50,14 @@ pub fn belongs_to_lock<'a>(
     })
 }
 
-/// Turns the refusal of a read, by an ACL or because the quorum has no keys, into the result for a
-/// key that no lock uses.
+/// Returns the entry of `key` among the sorted `entries`.
+pub(super) fn find_entry<'a>(entries: &'a [Entry], key: &[u8]) -> Option<&'a Entry> {
+    let index = entries.binary_search_by(|entry| entry.key[..].cmp(key));
+    entries.get(index.ok()?)
+}
+
+/// Turns the refusal of a read into the result for a key that no lock uses. An ACL or a setting of
+/// the quorum may forbid the read, or the key may be too long.
 pub(super) fn default_if_unreadable<T: Default>(read: Result<T, KeyError>) -> Result<T, KeyError> {
     match read {
         Err(KeyError::Failed(cause))
@@ -60,6 +68,7 @@ pub(super) fn default_if_unreadable<T: Default>(read: Result<T, KeyError>) -> Re
         {
             Ok(T::default())
         }
+        Err(KeyError::Invalid(_)) => Ok(T::default()),
         read => read,
     }
 }
@@ -72,7 +81,11 @@ impl Client {
     /// See [`Self::get`].
     pub async fn is_key_of_lock(&self, entry: &Entry) -> Result<bool, KeyError> {
         let heartbeat = match heartbeat_key_of_owner(&entry.key) {
-            Some(key) => self.get(key).await?.entry,
+            Some(key) => match self.get(key).await {
+                // No lock can have a name whose heartbeat's key is too long.
+                Err(KeyError::Invalid(_)) => return Ok(false),
+                found => found?.entry,
+            },
             None => None,
         };
         if let Some(name) = entry.key.strip_suffix(LOCK_SUFFIX)
@@ -102,14 +115,18 @@ impl Client {
             let Some(key) = heartbeat_key_of_owner(&entry.key) else {
                 continue;
             };
-            match entries.binary_search_by(|other| other.key[..].cmp(&key)) {
-                Ok(_) => {}
-                Err(0) => candidates.push(entry),
-                Err(_) => without_heartbeat.push(entry),
+            if *key < *entries[0].key {
+                candidates.push(entry);
+            } else if find_entry(entries, &key).is_none() {
+                without_heartbeat.push(entry);
             }
         }
-        if without_heartbeat.len() <= LOG_LOOKUPS_MAX {
-            candidates.extend(without_heartbeat);
+        if !without_heartbeat.is_empty() {
+            // The record after an owner is its heartbeat, and not another key.
+            let offsets: HashSet<_> = entries.iter().map(|entry| entry.offset).collect();
+            without_heartbeat.retain(|entry| !offsets.contains(&(entry.offset + 1)));
+            without_heartbeat.sort_unstable_by_key(|entry| Reverse(entry.offset));
+            candidates.extend(without_heartbeat.into_iter().take(LOG_LOOKUPS_MAX));
         }
         let mut keys = Vec::new();
         for entry in candidates {

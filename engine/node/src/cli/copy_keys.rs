@@ -160,8 +160,8 @@ async fn copy_keys(
             Some(current) => current.unchanged(),
         };
         let put = Write::put(&entry.key, "");
-        match target.refuse_puts_to_locks(&[put]).await {
-            Ok(()) => copies.push(KeyCopy { entry, condition }),
+        match target.check_puts(&[put]).await {
+            Ok(_) => copies.push(KeyCopy { entry, condition }),
             Err(KeyError::LockConflict { .. }) => {
                 print_note(&entry.key, "is a key of a lock here, so it is not copied")?;
             }

@@ -165,7 +165,7 @@ pub(super) fn run(args: &ImportArgs) -> Result<(), Failure> {
 /// Stores `entries` in their order, which keeps the pages of a list cheap.
 async fn write_entries(client: &Client, entries: &[&Entry], progress: bool) -> Result<(), Failure> {
     let empty_puts = Vec::from_iter(entries.iter().map(|entry| Write::put(&entry.key, "")));
-    client.refuse_puts_to_locks(&empty_puts).await?;
+    let checked = client.check_puts(&empty_puts).await?;
     let mut meter = Meter::new("imported", progress);
     let bytes_total: usize = entries.iter().map(|entry| entry.record_bytes()).sum();
     let (mut rest, mut bytes_done) = (entries, 0);
@@ -177,7 +177,7 @@ async fn write_entries(client: &Client, entries: &[&Entry], progress: bool) -> R
         };
         let (batch, later) = rest.split_at(rest.iter().take_while(fits).count().max(1));
         let writes = Vec::from_iter(batch.iter().map(|entry| entry.to_write()));
-        let result = client.write_unless_key_of_lock(&writes).await;
+        let result = client.write_checked(&writes, &checked).await;
         match (result, entries.len() - rest.len()) {
             (Ok(_), _) => {}
             (Err(error), 0) if !matches!(error, KeyError::Unknown(_)) => return Err(error.into()),

@@ -100,7 +100,7 @@ pub async fn wait_for_waiters(client: &Client, count: usize) -> TestResult {
 async fn leave_dead_owner_and_waiters(client: &Client) -> TestResult {
     let keys = [
         Write::put("job/lock", "dead"),
-        Write::put("job/heartbeat", "1000 0123456789abcdef"),
+        Write::put("job/heartbeat", "1000 0123456789abcdef-a"),
         Write::put("job/.waiters", "0123456789abcdef-b 0123456789abcdef-c"),
         Write::put("job/.waiters/0123456789abcdef-b", "1000 0123456789abcdef-b"),
         Write::put("job/.waiters/0123456789abcdef-c", "1000 0123456789abcdef-c"),

@@ -20,7 +20,7 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
     for door in ["back", "front", "side"] {
         let path = format!("locks/doors/{door}");
         curl.post(&format!("{path}?ttl_ms=100&wait_ms=60000"), "")
-            .expect_problem(400, "invalid");
+            .expect_problem(409, "lock_conflict");
         curl.get(&path).expect_problem(404, "absent");
     }
     assert_eq!(
@@ -31,10 +31,10 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
         curl.get("log").json()["records"].as_array().map(Vec::len),
         Some(3)
     );
-    for queue in ["alice bob", ""] {
+    for queue in ["alice bob", "", "1736500000123456"] {
         let offset = curl.put("keys/desk/.waiters", queue).text("offset");
         curl.post("members/desk?ttl_ms=100&wait_ms=60000", "")
-            .expect_problem(400, "invalid");
+            .expect_problem(409, "lock_conflict");
         let entries = &curl.get("keys?prefix=desk/").json()["entries"];
         assert_eq!(entries[0]["offset"], json!(offset));
     }
@@ -49,18 +49,21 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
     Ok(())
 }
 
-#[test]
-fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestResult {
+#[tokio::test(flavor = "multi_thread")]
+async fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestResult {
     let (voter, curl) = one_node()?;
     let lease = curl.post("locks/job?ttl_ms=600000", "a").text("lease");
     let waiter = "job/.waiters/0123456789abcdef-1";
-    curl.put(&format!("keys/{waiter}"), "600000 0123456789abcdef-1")
-        .json();
+    client_of(&voter)
+        .await?
+        .put(waiter, "600000 0123456789abcdef-1")
+        .await?;
     for key in ["job/lock", "job/heartbeat", "job/.waiters", waiter] {
-        curl.put(&format!("keys/{key}"), "mine")
-            .expect_problem(400, "invalid");
+        let refusal = curl.put(&format!("keys/{key}"), "mine");
+        assert_eq!(refusal.expect_problem(409, "lock_conflict")["key"], key);
         let writes = json!({ "writes": [{ "key": key, "value": "mine" }] });
-        curl.post("write", writes).expect_problem(400, "invalid");
+        curl.post("write", writes)
+            .expect_problem(409, "lock_conflict");
         let refusal = run(voter.client(&["put", key, "mine"]), "", WAIT_TIMEOUT).stderr;
         assert!(
             refusal.contains(&format!("{key:?} is a key of the lock")),
@@ -76,6 +79,12 @@ fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> TestRes
     for key in ["heartbeat", "heartbeat", "lock"] {
         curl.put(&format!("keys/sensor/{key}"), "1700 rpm").json();
     }
+    curl.put("keys/sensor/heartbeat", "1500 0123456789abcdef-1")
+        .expect_problem(409, "lock_conflict");
+    curl.put("keys/sensor/.waiters", "0123456789abcdef-1")
+        .expect_problem(409, "lock_conflict");
+    let longest_key = format!("{}/lock", "k".repeat((32 << 10) - 5));
+    run(voter.client(&["put", &longest_key, ""]), "", WAIT_TIMEOUT).expect_success();
     curl.delete(&format!("leases/{lease}"));
     curl.put("keys/job/lock", "mine").json();
     Ok(())
@@ -88,6 +97,10 @@ fn import_leaves_out_half_of_a_lock_but_not_a_similar_key() -> TestResult {
     curl.put("keys/door/lock", "closed").json();
     curl.post("locks/broken?ttl_ms=600000", "a").json();
     curl.delete("keys/broken/heartbeat").json();
+    let puts =
+        (0..300).map(|number| json!({ "key": format!("broken/{number}/lock"), "value": "" }));
+    curl.post("write", json!({ "writes": Vec::from_iter(puts) }))
+        .json();
     let export = |arguments: &[&str]| {
         let command = voter.client(&[&["list", "--json"], arguments].concat());
         run(command, "", WAIT_TIMEOUT).stdout
@@ -97,9 +110,9 @@ fn import_leaves_out_half_of_a_lock_but_not_a_similar_key() -> TestResult {
         (export(&["job/heartbeat"]), "0"),
         (export(&["--after", "job/heartbeat"]), "0"),
         (export(&["door/lock"]), "1"),
-        (export(&["broken/"]), "0"),
+        (export(&["broken/"]), "300"),
         (curl.get("keys?prefix=job/lock").json().to_string(), "0"),
-        (curl.get("keys").json().to_string(), "1"),
+        (curl.get("keys").json().to_string(), "301"),
     ];
     curl.delete(&format!("leases/{lease}"));
     for (export, stored) in exports {
@@ -122,7 +135,7 @@ async fn value_beside_a_stale_heartbeat_is_imported_and_stays_writable() -> Test
     }
     curl.put("keys/job/lock", "still mine").json();
     let refusal = curl.post("locks/job?ttl_ms=100", "");
-    refusal.expect_problem(400, "invalid");
+    refusal.expect_problem(409, "lock_conflict");
     Ok(())
 }
 
@@ -182,7 +195,7 @@ fn owner_without_a_heartbeat_is_other_data_unless_the_compacted_log_shows_one() 
     curl.delete("keys/job/heartbeat").json();
 
     for name in ["door", "gate", "last"] {
-        acquire(name).expect_problem(400, "invalid");
+        acquire(name).expect_problem(409, "lock_conflict");
     }
     assert_ne!(acquire("job").text("token"), first.text("token"));
     Ok(())
@@ -192,12 +205,18 @@ fn owner_without_a_heartbeat_is_other_data_unless_the_compacted_log_shows_one() 
 fn value_that_begins_with_a_number_is_no_heartbeat() -> TestResult {
     let (_voter, curl) = one_node()?;
     curl.put("keys/probes/a/lock", "mine").json();
-    for value in ["100 unknown", "100 Continue", "100 lease-1"] {
+    for value in [
+        "100 unknown",
+        "100 Continue",
+        "100 lease-1",
+        "100 1736500000123456",
+        "100 a1b2c3d4e5f60718",
+    ] {
         curl.put("keys/probes/a/heartbeat", value).json();
         curl.put("keys/alone/heartbeat", value).json();
         for name in ["probes/a", "alone"] {
             curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "")
-                .expect_problem(400, "invalid");
+                .expect_problem(409, "lock_conflict");
         }
     }
     assert_eq!(
@@ -219,7 +238,7 @@ fn deleted_data_under_the_name_of_a_heartbeat_makes_no_lock() -> TestResult {
     curl.delete("keys/doors/b/heartbeat").json();
     for name in ["doors/a", "doors/b"] {
         curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "")
-            .expect_problem(400, "invalid");
+            .expect_problem(409, "lock_conflict");
     }
     let members = &curl.get("members?prefix=doors/").json()["members"];
     assert_eq!(*members, json!([]));
@@ -246,6 +265,10 @@ async fn value_that_replaces_a_key_of_a_held_lock_ends_the_lock_and_is_kept() ->
 
         curl.put(&format!("leases/{lease}"), "")
             .expect_problem(409, "lease_lost");
+        let fenced = curl.header(&format!("Quorate-Lease: {lease}"));
+        fenced
+            .put("keys/work", "")
+            .expect_problem(409, "lease_lost");
         assert_eq!(curl.delete(&format!("leases/{lease}")).status, 204);
         while lock.regained().await {
             lock.lost().await;
@@ -258,7 +281,7 @@ async fn value_that_replaces_a_key_of_a_held_lock_ends_the_lock_and_is_kept() ->
         assert_eq!(*members, json!([]));
         for name in &names {
             curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "")
-                .expect_problem(400, "invalid");
+                .expect_problem(409, "lock_conflict");
             let entry = client.get(format!("{name}/{suffix}")).await?.entry;
             assert_eq!(entry.expect("the value").value, "mine");
         }
@@ -346,5 +369,31 @@ async fn keys_with_similar_names_stay_writable_for_many_writers_and_without_cond
     set_policy(&voter, &["conditions=off"]).expect_success();
     curl.put("keys/pump/heartbeat", "off").json();
     run(voter.client(&["put", "pump/lock", "off"]), "", WAIT_TIMEOUT).expect_success();
+    Ok(())
+}
+
+/// So many keys are checked with a list.
+#[tokio::test(flavor = "multi_thread")]
+async fn large_write_of_similar_keys_is_refused_only_while_it_has_a_key_of_a_lock() -> TestResult {
+    let (voter, _) = one_node()?;
+    let client = client_of(&voter).await?;
+    // Together, the values fill more than one page.
+    let put = |key| Write::put(key, [b'x'; 1_000]);
+    let keys = (0..3_000).flat_map(|it| [format!("p/{it}/lock"), format!("p/{it}/heartbeat")]);
+    let puts = Vec::from_iter(keys.map(put));
+    for _ in 0..2 {
+        client.write_unless_key_of_lock(&puts).await?;
+    }
+    for name in ["p/0", "p/2500", "p/999"] {
+        client.delete_prefix(format!("{name}/")).await?;
+        let lock = client.lock(name, "owner", s(600)).await?;
+        let result = client.write_unless_key_of_lock(&puts).await;
+        assert!(
+            matches!(result, Err(KeyError::LockConflict { .. })),
+            "{name}"
+        );
+        lock.release().await?;
+    }
+    client.write_unless_key_of_lock(&puts).await?;
     Ok(())
 }
