@@ -26,6 +26,7 @@ mod held;
 mod keys;
 #[cfg(feature = "internal")]
 mod leases;
+mod log_search;
 mod owner;
 mod owner_writes;
 mod registration;
@@ -44,7 +45,7 @@ pub use registration::Registration;
 pub(crate) use cleanup::Phase;
 pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, expiring_registration_ttl, heartbeat_ttl};
 #[cfg(feature = "internal")]
-pub(crate) use keys::{QUEUE_SUFFIX, is_claim_id, is_heartbeat, parse_queue};
+pub(crate) use keys::{QUEUE_SUFFIX, is_claim_id, is_heartbeat, is_queue};
 pub(crate) use owner::OwnerReader;
 pub(crate) use registration::{RegistrationRequest, remove_if_expired};
 pub(crate) use renewer::RENEWALS_PER_TTL;
@@ -163,7 +164,7 @@ impl Locks {
     ) -> Result<bool, KeyError> {
         let keys = LockKeys::new(&self.registry, name);
         let found = keys.find_heartbeat_in_log(token, token + 2).await?;
-        Ok(found == foreign_keys::LoggedHeartbeat::Found)
+        Ok(found == log_search::SearchResult::Found)
     }
 
     pub(crate) fn owner_reader(&self, name: &[u8]) -> OwnerReader {

@@ -16,7 +16,7 @@
 
 use super::Client;
 use super::follow::FollowedKeys;
-use crate::entries::{Change, Condition, Entry};
+use crate::entries::{Change, Condition, Entry, check_key};
 use crate::fetcher::LONG_POLL_MS;
 use crate::key_error::KeyError;
 use crate::lock::{
@@ -213,7 +213,10 @@ impl MemberTracker {
             Some(change.key.slice_ref(name))
         };
         if let Some(name) = name_before(LOCK_SUFFIX) {
-            self.changed_names.insert(name);
+            // No registration has a name that is too long for its heartbeat's key.
+            if check_key(&[&name, HEARTBEAT_SUFFIX].concat()).is_ok() {
+                self.changed_names.insert(name);
+            }
         } else if let Some(name) = name_before(HEARTBEAT_SUFFIX) {
             let now = Instant::now();
             // A heartbeat that is seen late may be old.

@@ -34,7 +34,7 @@ pub(crate) const HEARTBEAT_SUFFIX: &[u8] = b"/heartbeat";
 pub(crate) const QUEUE_SUFFIX: &[u8] = b"/.waiters";
 
 /// The id in a heartbeat that a contender writes for an owner whose own is gone.
-pub(super) const UNKNOWN_CLAIM_ID: &str = "0000000000000000-0";
+pub(super) const UNKNOWN_CLAIM_ID: &str = "ffffffffffffffff-0";
 
 const EXPIRING_SUFFIX: &str = " expiring";
 
@@ -59,6 +59,7 @@ pub(super) struct Heartbeat<'a> {
 impl<'a> Heartbeat<'a> {
     pub(super) fn parse(value: &'a [u8]) -> Option<Self> {
         let (ttl_ms, rest) = str::from_utf8(value).ok()?.split_once(' ')?;
+        ttl_ms.strip_prefix(|first| matches!(first, '1'..='9'))?;
         let ttl = Duration::from_millis(ttl_ms.parse().ok()?);
         let expiring_id = rest.strip_suffix(EXPIRING_SUFFIX);
         let claim_id = expiring_id.unwrap_or(rest);
@@ -120,9 +121,13 @@ pub(crate) fn is_claim_id(text: &str) -> bool {
 }
 
 /// Returns the ids of the waiters, or `None` if `value` is not a queue.
-pub(crate) fn parse_queue(value: &[u8]) -> Option<impl Iterator<Item = &str>> {
+fn parse_queue(value: &[u8]) -> Option<impl Iterator<Item = &str>> {
     let ids = str::from_utf8(value).ok()?.split(' ');
     ids.clone().all(is_claim_id).then_some(ids)
+}
+
+pub(crate) fn is_queue(value: &[u8]) -> bool {
+    parse_queue(value).is_some()
 }
 
 pub(crate) fn is_heartbeat(value: &[u8]) -> bool {
@@ -144,11 +149,6 @@ impl LockState {
             .and_then(|entry| parse_queue(&entry.value))
             .into_iter())
         .flatten()
-    }
-
-    /// Returns whether the queue's key holds an application's data.
-    pub(super) fn has_foreign_queue(&self) -> bool {
-        self.queue_lookup.entry.is_some() && self.waiters().next().is_none()
     }
 
     pub(super) fn queue_position(&self, id: &str) -> Option<usize> {

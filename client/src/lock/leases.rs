@@ -182,11 +182,11 @@ impl Locks {
                 .renew(&renewed_keys, Duration::ZERO)
                 .await
             {
-                // A restore has lost the switch to expiry.
-                Err(error) if error.is_policy_violation() => false,
                 Ok(results) if results.iter().all(|result| result.is_renewed()) => true,
-                Ok(_) => keys.revoke_token(lease.token).await.map(|()| false)?,
-                Err(error) => return Err(error),
+                Err(error) if !error.is_policy_violation() => return Err(error),
+                // A restore may have lost the switch to expiry. If conditions are off instead, the
+                // write is refused too, and the lease remains.
+                _ => keys.revoke_token(lease.token).await.map(|()| false)?,
             }
         } else {
             let heartbeat = Heartbeat {

@@ -6,7 +6,7 @@
 use super::lock_keys::{belongs_to_lock, default_if_unreadable, find_entry, lock_of_waiter};
 use crate::lock::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_heartbeat};
 use crate::task::run_concurrently;
-use crate::{Client, Condition, Entry, KeyError, ListOptions, Offset, Write};
+use crate::{Client, Condition, Entry, KeyError, ListOptions, Lookup, Offset, Write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 
@@ -91,15 +91,29 @@ impl Client {
                 break;
             }
         }
-        let checks = Vec::from_iter(unchecked.iter().map(|(key, name)| {
-            let (client, key, name) = (self.clone(), key.to_vec(), name.to_vec());
-            async move {
-                let unchanged = Box::pin(client.check_key(&key, &name)).await;
-                default_if_unreadable(unchanged.map(|condition| Some((key, condition))))
+        let checks =
+            Vec::from_iter(unchecked.iter().map(|(key, name)| {
+                let (client, key, name) = (self.clone(), key.to_vec(), name.to_vec());
+                async move {
+                    default_if_unreadable(Box::pin(client.check_key(&key, &name)).await.map(Some))
+                }
+            }));
+        let mut entries = Vec::new();
+        for (key, found) in unchecked.into_keys().zip(run_concurrently(checks).await?) {
+            if let Some(found) = found {
+                checked.0.insert(key.to_vec(), found.unchanged());
+                entries.extend(found.entry);
             }
-        }));
-        (checked.0).extend(run_concurrently(checks).await?.into_iter().flatten());
-        Ok(checked)
+        }
+        // An owner whose heartbeat was deleted has passed so far.
+        let owners = self.find_locks_without_heartbeat(&entries).await?;
+        match owners
+            .first()
+            .and_then(|key| lock_name(key).map(|name| (key, name)))
+        {
+            Some((key, name)) => Err(key_of_lock_error(key, name)),
+            None => Ok(checked),
+        }
     }
 
     /// Lists one page, and moves the keys that it shows to have no lock to `checked`. Returns their
@@ -115,9 +129,11 @@ impl Client {
         let options = ListOptions::new().after(first).bytes_max(PAGE_BYTES_MAX);
         let page = self.list_with(&first[..shared_bytes], &options).await?;
         let page_end = page.entries.last().filter(|_| page.has_more);
+        let owners = self.find_locks_without_heartbeat(&page.entries).await?;
         let is_known_as_data = |key: &[u8]| {
             let entry = find_entry(&page.entries, key);
             page_end.is_none_or(|end| *key <= *end.key)
+                && !owners.contains(&key)
                 && entry.is_none_or(|entry| !has_lock_format(key, &entry.value))
         };
         let count_before = unchecked.len();
@@ -134,8 +150,8 @@ impl Client {
         Ok(count_before - unchecked.len())
     }
 
-    /// Fails if `key` belongs to the lock `name`, and otherwise returns that it must be unchanged.
-    async fn check_key(&self, key: &[u8], name: &[u8]) -> Result<Condition, KeyError> {
+    /// Reads `key`, and fails if it belongs to the lock `name`.
+    async fn check_key(&self, key: &[u8], name: &[u8]) -> Result<Lookup, KeyError> {
         let found = self.get(key).await?;
         let is_needed_by_claim = key.ends_with(LOCK_SUFFIX) || key.ends_with(QUEUE_SUFFIX);
         if (found.entry.iter()).any(|entry| has_lock_format(key, &entry.value))
@@ -143,7 +159,7 @@ impl Client {
         {
             return Err(key_of_lock_error(key, name));
         }
-        Ok(found.unchanged())
+        Ok(found)
     }
 
     /// Returns whether the lock `name` has a claim that no other data has replaced.
@@ -191,8 +207,10 @@ impl Client {
             match self.write(&guarded).await {
                 Err(KeyError::ConditionFailed(failed))
                     if added.contains(&(failed.record, failed.name)) => {}
-                // A quorum that refuses conditions grants no lock either.
-                Err(error) if error.is_policy_violation() && !added.is_empty() => {
+                // A setting or a limit may refuse only the added conditions.
+                Err(error @ (KeyError::Failed(_) | KeyError::Invalid(_)))
+                    if !error.is_retriable() && !added.is_empty() =>
+                {
                     return self.write(writes).await;
                 }
                 result => return result,

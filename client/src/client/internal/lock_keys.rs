@@ -1,7 +1,7 @@
 //! Recognizes the keys of locks, which a copy of an application's keys must leave out.
 
 use crate::lock::{
-    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_claim_id, is_heartbeat, parse_queue,
+    HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, is_claim_id, is_heartbeat, is_queue,
 };
 use crate::{Client, Entry, ErrorCode, KeyError, Offset};
 use std::cmp::Reverse;
@@ -37,7 +37,7 @@ pub fn belongs_to_lock<'a>(
         return false;
     };
     if key.ends_with(QUEUE_SUFFIX) {
-        return parse_queue(value).is_some();
+        return is_queue(value);
     }
     if key.ends_with(HEARTBEAT_SUFFIX) || lock_of_waiter(key).is_some() {
         return is_heartbeat(value);

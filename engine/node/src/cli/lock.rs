@@ -99,6 +99,11 @@ async fn run_with_lock(
         while command.signal_all(Signal::KILL)? {
             let _ = timeout(KILL_INTERVAL, signals.recv()).await;
         }
+        // The fence of a lock whose heartbeat was replaced holds until a release. A loss that is
+        // still in doubt may come from an outage, for whose end the command must not wait.
+        if timeout(Duration::ZERO, lock.regained()).await == Ok(false) {
+            drop(timeout(args.ttl, lock.release()).await);
+        }
         return Err(Failure::LockLost(shell_word(&args.name)));
     };
     if let Err(error) = lock.release().await {

@@ -2,7 +2,7 @@
 
 use crate::common::{
     CommandResult, FailureDetection, TestResult, WAIT_TIMEOUT, cluster, fixed_voter, quorate, run,
-    s, wait_for, wait_within,
+    s, scratch_dir, wait_for, wait_within,
 };
 use crate::interop::toolchain::{Ready, Toolchain, with};
 use quorate_testbed::{Cluster, Voters};
@@ -223,8 +223,12 @@ fn observer_catches_up_from_the_snapshot_of_a_kafka_cluster_with_a_trimmed_log()
         ];
         quorate(&arguments, "", WAIT_TIMEOUT).stdout
     };
+    // The observer may replace its snapshot at any time.
+    let copies = scratch_dir();
     let loaded = wait_for("the observer to load a snapshot", || {
-        snapshots().last().cloned()
+        let newest = snapshots().pop()?;
+        let copy = copies.path().join(newest.file_name()?);
+        fs::copy(newest, &copy).ok().map(|_| copy)
     });
     let text = dump(&loaded);
     for number in 0..3 {

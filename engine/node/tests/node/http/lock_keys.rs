@@ -3,7 +3,7 @@
 use super::one_node;
 use crate::common::keys::{client_of, set_policy};
 use crate::common::{Curl, TestResult, WAIT_TIMEOUT, run, s, voter, wait_for};
-use quorate_client::{KeyError, Write};
+use quorate_client::{Condition, KeyError, Write};
 use serde_json::json;
 
 #[test]
@@ -45,6 +45,8 @@ fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat
     };
     let first = acquire();
     curl.delete("keys/job/heartbeat").json();
+    curl.put("keys/job/lock", "mine")
+        .expect_problem(409, "lock_conflict");
     assert_ne!(acquire(), first);
     Ok(())
 }
@@ -85,6 +87,7 @@ async fn put_to_a_key_of_a_lock_is_refused_but_similar_keys_stay_writable() -> T
         .expect_problem(409, "lock_conflict");
     let longest_key = format!("{}/lock", "k".repeat((32 << 10) - 5));
     run(voter.client(&["put", &longest_key, ""]), "", WAIT_TIMEOUT).expect_success();
+    assert_eq!(curl.get("members?prefix=k").json()["members"], json!([]));
     curl.delete(&format!("leases/{lease}"));
     curl.put("keys/job/lock", "mine").json();
     Ok(())
@@ -395,5 +398,57 @@ async fn large_write_of_similar_keys_is_refused_only_while_it_has_a_key_of_a_loc
         lock.release().await?;
     }
     client.write_unless_key_of_lock(&puts).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn id_without_a_letter_is_a_locks_only_if_it_was_written_with_a_condition() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let client = client_of(&voter).await?;
+    let acquire = |name| curl.post(&format!("locks/{name}?ttl_ms=100&wait_ms=60000"), "");
+    let claim = |name, condition: Option<Condition>| {
+        let heartbeat = Write::put(format!("{name}/heartbeat"), "100 1736500000123456-1");
+        [
+            Write::put(format!("{name}/lock"), "mine"),
+            condition.into_iter().fold(heartbeat, Write::only_if),
+        ]
+    };
+    client.write(&claim("data", None)).await?;
+    client.write(&claim("job", Some(Condition::Absent))).await?;
+    client.put("queue/.waiters", "1736500000123456-1").await?;
+    acquire("job").json();
+    for name in ["data", "queue"] {
+        acquire(name).expect_problem(409, "lock_conflict");
+    }
+    assert_eq!(curl.get("members?prefix=data").json()["members"], json!([]));
+    assert_eq!(client.list("data/").await?.entries.len(), 2);
+    Ok(())
+}
+
+#[test]
+fn registration_outlasts_a_time_without_conditions() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let lease = curl.post("members/w/a?ttl_ms=600000", "").text("lease");
+    set_policy(&voter, &["conditions=off"]).expect_success();
+    curl.put(&format!("leases/{lease}"), "")
+        .expect_problem(422, "refused");
+    set_policy(&voter, &["conditions=on"]).expect_success();
+    curl.put(&format!("leases/{lease}"), "").json();
+    Ok(())
+}
+
+#[test]
+fn command_whose_heartbeat_is_replaced_leaves_no_owner() -> TestResult {
+    let (voter, curl) = one_node()?;
+    let mut command = voter.client(&["lock", "job", "--ttl", "10s"]);
+    command.args(["--", "sleep", "600"]);
+    let locked = std::thread::spawn(move || run(command, "", WAIT_TIMEOUT));
+    wait_for("the owner", || {
+        (curl.get("locks/job").status == 200).then_some(())
+    });
+    let append = voter.client(&["append", "--key", "job/heartbeat"]);
+    run(append, "mine\n", WAIT_TIMEOUT).expect_success();
+    assert_eq!(locked.join().expect("no panic").status.code(), Some(10));
+    curl.get("keys/job/lock").expect_problem(404, "absent");
     Ok(())
 }
