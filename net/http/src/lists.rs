@@ -75,20 +75,14 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         options = options.after(&page.last_key);
     }
     let _turn = request.budgets().begin_scan().await;
-    let (listing, position) = request
-        .client()
-        .list_with_position(&prefix, &options)
-        .await?;
-
-    let locks = match is_keys_only {
-        true => Vec::new(),
-        false => {
-            (request
-                .client()
-                .find_locks_without_heartbeat(&listing.entries))
-            .await?
-        }
+    let client = request.client();
+    let (listing, position) = client.list_with_position(&prefix, &options).await?;
+    let with_values = if is_keys_only {
+        &[][..]
+    } else {
+        &listing.entries
     };
+    let locks = client.find_locks_without_heartbeat(with_values).await?;
 
     let position = page.map_or(position, |page| page.position);
     let last = listing.entries.last().filter(|_| listing.has_more);

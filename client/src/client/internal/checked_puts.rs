@@ -91,13 +91,13 @@ impl Client {
                 break;
             }
         }
-        let checks =
-            Vec::from_iter(unchecked.iter().map(|(key, name)| {
-                let (client, key, name) = (self.clone(), key.to_vec(), name.to_vec());
-                async move {
-                    default_if_unreadable(Box::pin(client.check_key(&key, &name)).await.map(Some))
-                }
-            }));
+        let checks = Vec::from_iter(unchecked.iter().map(|(key, name)| {
+            let (client, key, name) = (self.clone(), key.to_vec(), name.to_vec());
+            async move {
+                let found = Box::pin(client.check_key(&key, &name)).await;
+                default_if_unreadable(found.map(Some))
+            }
+        }));
         let mut entries = Vec::new();
         for (key, found) in unchecked.into_keys().zip(run_concurrently(checks).await?) {
             if let Some(found) = found {
@@ -107,13 +107,12 @@ impl Client {
         }
         // An owner whose heartbeat was deleted has passed so far.
         let owners = self.find_locks_without_heartbeat(&entries).await?;
-        match owners
-            .first()
-            .and_then(|key| lock_name(key).map(|name| (key, name)))
+        if let Some(key) = owners.first()
+            && let Some(name) = lock_name(key)
         {
-            Some((key, name)) => Err(key_of_lock_error(key, name)),
-            None => Ok(checked),
+            return Err(key_of_lock_error(key, name));
         }
+        Ok(checked)
     }
 
     /// Lists one page, and moves the keys that it shows to have no lock to `checked`. Returns their
