@@ -23,11 +23,16 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// The default number of updates. The environment variable `UPDATES` overrides it.
-const UPDATES: u64 = 400_000;
+/// The default number of updates, which would exceed the limit of the disk's usage without
+/// compaction. The environment variable `UPDATES` overrides it.
+const UPDATES: u64 = 1_000_000;
 const KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 200;
 const SEGMENT_BYTES: u64 = 8 << 20;
+
+/// The new records after which a snapshot is due. Kafka's default of 20 MiB is as large as this
+/// test's whole state.
+const SNAPSHOT_INTERVAL_BYTES: u64 = 4 << 20;
 
 /// The maximum number of updates per second. The log would grow beyond the expected size if the
 /// producer outpaced the snapshots.
@@ -156,8 +161,9 @@ fn disk_usage_stays_near_the_state_size_and_all_readers_converge() -> TestResult
     let updates = updates.map_or(UPDATES, |count| count.parse().expect("a number"));
     let mut voters = fault_voters(3)
         .setting(format!("metadata.log.segment.bytes={SEGMENT_BYTES}"))
-        // Kafka's default of 20 MiB is as large as this test's whole state.
-        .setting("metadata.log.max.record.bytes.between.snapshots=4194304")
+        .setting(format!(
+            "metadata.log.max.record.bytes.between.snapshots={SNAPSHOT_INTERVAL_BYTES}"
+        ))
         .start()?;
     run_client(
         &voters,
@@ -229,7 +235,9 @@ fn disk_usage_stays_near_the_state_size_and_all_readers_converge() -> TestResult
     let live = state.iter().filter(|number| **number > 0).count() as u64;
     let live_bytes = live * (VALUE_BYTES as u64 + 5);
     println!("{updates} updates; live state {live_bytes} bytes; on a disk at most {largest} bytes");
-    assert!(largest <= 3 * live_bytes + 4 * SEGMENT_BYTES, "{largest}");
+    // These are the manual's sizes for a compacted log, and for a leader whose replica catches up.
+    let usual_bytes = live_bytes * 7 / 2 + 4 * SEGMENT_BYTES + 3 * SNAPSHOT_INTERVAL_BYTES;
+    assert!(largest <= usual_bytes + 2 * live_bytes, "{largest}");
     for reader in readers {
         assert!(
             reader.join() == state,
