@@ -3,8 +3,17 @@
 use super::one_node;
 use crate::common::keys::{client_of, set_policy};
 use crate::common::{Curl, TestResult, WAIT_TIMEOUT, run, s, voter, wait_for};
-use quorate_client::{Condition, KeyError, Write};
+use quorate_client::{Client, Condition, KeyError, Write};
 use serde_json::json;
+use tokio::task::JoinHandle;
+
+/// Waits for the lock `job` in a task, which returns `client` so that its cleanup can finish.
+fn spawn_waiter(client: Client) -> JoinHandle<(Result<(), KeyError>, Client)> {
+    tokio::spawn(async move {
+        let result = client.lock("job", "second", s(600)).await;
+        (result.map(drop), client)
+    })
+}
 
 #[test]
 fn lock_leaves_other_data_under_its_names_alone_but_survives_a_deleted_heartbeat() -> TestResult {
@@ -147,11 +156,7 @@ async fn waiter_whose_queue_is_replaced_names_that_key_and_removes_its_own() -> 
     let (voter, curl) = one_node()?;
     let client = client_of(&voter).await?;
     let held = client.lock("job", "first", s(600)).await?;
-    let waiter = client_of(&voter).await?;
-    let waiting = tokio::spawn(async move {
-        let result = waiter.lock("job", "second", s(600)).await;
-        (result.map(drop), waiter)
-    });
+    let waiting = spawn_waiter(client_of(&voter).await?);
     let count_keys = || {
         let entries = &curl.get("keys?prefix=job/.waiters").json()["entries"];
         entries.as_array().map_or(0, Vec::len)
@@ -297,11 +302,7 @@ async fn value_in_the_key_of_a_waiter_outlasts_its_claim_and_its_eviction() -> T
     let (voter, curl) = one_node()?;
     let client = client_of(&voter).await?;
     let held = client.lock("job", "first", s(600)).await?;
-    let waiter = client_of(&voter).await?;
-    let waiting = tokio::spawn(async move {
-        let result = waiter.lock("job", "second", s(600)).await;
-        (result.map(drop), waiter)
-    });
+    let waiting = spawn_waiter(client_of(&voter).await?);
     let own_key = wait_for("the waiter's key", || {
         let entries = &curl.get("keys?prefix=job/.waiters/").json()["entries"];
         entries[0]["key"].as_str().map(str::to_owned)
@@ -375,7 +376,7 @@ async fn keys_with_similar_names_stay_writable_for_many_writers_and_without_cond
     Ok(())
 }
 
-/// So many keys are checked with a list.
+/// The write has enough keys that the client looks for locks with a list, not with a read of each.
 #[tokio::test(flavor = "multi_thread")]
 async fn large_write_of_similar_keys_is_refused_only_while_it_has_a_key_of_a_lock() -> TestResult {
     let (voter, _) = one_node()?;
